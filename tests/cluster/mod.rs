@@ -26,6 +26,7 @@ mod lossy_proxy;
 mod malformed_input;
 mod memory;
 mod mounted_files;
+pub(crate) mod one_off;
 mod otlp_receiver;
 mod outdated_copy;
 mod parallel_jobs;

@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::archive::Origin;
+use crate::attachment::ClientRequest;
 use crate::context::Context;
 use crate::desired::{Assignment, Desired};
 use crate::health::History;
@@ -229,6 +230,13 @@ impl Instances {
     /// Whether the task of an instance has removed it, or the instance has no task.
     pub(crate) fn is_removed(&self, instance: InstanceId) -> bool {
         self.state().entries.get(&instance).is_none_or(|known| known.mailbox.presence() == Presence::Removed)
+    }
+
+    /// An instance that waits for no client drops the request.
+    pub(crate) fn offer_client(&self, instance: InstanceId, request: ClientRequest) {
+        if let Some(known) = self.state().entries.get(&instance) {
+            known.mailbox.put(|update| update.client = update.client.take().or(Some(request)));
+        }
     }
 
     /// The runtime of an instance.

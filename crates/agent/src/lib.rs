@@ -6,6 +6,7 @@
 
 mod agent;
 mod archive;
+mod attachment;
 mod blobs;
 mod config;
 mod context;

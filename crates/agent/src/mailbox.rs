@@ -8,6 +8,7 @@ use ring_runtime::{AnonymousVolumes, MountedFile, RegistryLogin};
 use ring_types::{Health, InstanceId, InstanceState, RuntimeKind, VolumeId};
 use tokio::sync::Notify;
 
+use crate::attachment::ClientRequest;
 use crate::blobs::StoredImages;
 use crate::desired::Desired;
 use crate::freezer::FreezeState;
@@ -48,6 +49,7 @@ pub(crate) enum ClaimAnswer {
 
 /// Changes since the task last read its mailbox.
 #[derive(Default)]
+#[allow(clippy::struct_excessive_bools, reason = "the updates are independent")]
 pub(crate) struct InstanceUpdate {
     /// The current assignment.
     pub(crate) desired: Option<Desired>,
@@ -64,6 +66,9 @@ pub(crate) struct InstanceUpdate {
     pub(crate) inspect: bool,
     /// The runtime is available again, so failed operations can be retried.
     pub(crate) recovered: bool,
+    /// The client of an attached job has arrived.
+    pub(crate) client: Option<ClientRequest>,
+    pub(crate) client_lost: bool,
     /// A session was opened. True when its epoch differs, so that earlier claims are invalid.
     pub(crate) epoch_changed: Option<bool>,
 }

@@ -26,6 +26,7 @@ pub enum Phase {
 
 /// The record of one instance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a field of the stored format")]
 pub struct Record {
     /// Deployment of the instance.
     pub deployment: DeploymentId,
@@ -71,6 +72,9 @@ pub struct Record {
     /// The time without contact exceeded the limit. The instance has to stop even if contact returns.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub cut_off: bool,
+    /// The job runs only for a client, whose connection ends with the agent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub attached: bool,
     /// The instance is known to be a job. False for workers, and in the records of releases without this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub job: bool,

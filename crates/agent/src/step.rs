@@ -21,7 +21,7 @@ use crate::desired::{Assignment, Desired};
 use crate::record::{Phase, Record};
 
 pub(crate) use facts::is_probed;
-pub use facts::{Claim, InstanceFacts, RunState, Shutdown};
+pub use facts::{Claim, Client, InstanceFacts, RunState, Shutdown};
 
 /// Stop grace period for foreign instances without a record.
 const ORPHAN_GRACE: Span = Span::seconds(10);
@@ -142,6 +142,9 @@ fn before_start(facts: &InstanceFacts<'_>, record: &Record) -> Step {
         (Phase::Claiming, _) => Step::Write(Box::new(Record { phase: Phase::Claimed, ..record.clone() }), Durability::Lazy),
         (_, None) => Step::Prepare,
         (_, Some(prepared)) => facts.pending_requirement(assignment, prepared).unwrap_or_else(|| {
+            if let Some(step) = facts.without_client(record) {
+                return step;
+            }
             if facts.run_state.other_writer {
                 return Step::WaitFor(WRITER_POLL);
             }
@@ -201,7 +204,7 @@ fn starting(facts: &InstanceFacts<'_>, record: &Record) -> Step {
         (Observed::Created, Desired::Assigned(assignment), None) if assignment.hold => Step::Wait,
         (Observed::Created, Desired::Assigned(assignment), None) => {
             let start = if facts.run_state.other_writer { Step::WaitFor(WRITER_POLL) } else { Step::Start };
-            check_start(facts, record, assignment).unwrap_or(start)
+            check_start(facts, record, assignment).or_else(|| facts.without_client(record)).unwrap_or(start)
         }
         (Observed::Created, ..) => Step::Wait,
     }
@@ -221,6 +224,7 @@ fn started(facts: &InstanceFacts<'_>, record: &Record) -> Step {
         Observed::Running { .. } => {
             let report_step =
                 facts.wait_until_stable(record).or_else(|| facts.report(record)).or_else(|| facts.running_report(record));
+            let report_step = report_step.or_else(|| facts.without_client(record));
             report_step.or_else(|| facts.shutdown_step(record)).unwrap_or(match facts.goal() {
                 Goal::Run => facts.check_contact(record),
                 Goal::Stop | Goal::Remove => facts.stop_after_delay(record.stop_grace),

@@ -1,6 +1,7 @@
 //! The task of one instance. It executes the steps that [`next_step`] returns, and waits independently of other instances.
 
 mod clearing;
+mod client;
 mod data;
 mod interruption;
 mod prepare;
@@ -8,12 +9,13 @@ mod watch;
 
 use std::sync::{Arc, Weak};
 
-use ring_runtime::{Observed, Runtime, RuntimeError, RuntimeErrorKind, now};
+use ring_runtime::{ExecSession, Observed, Runtime, RuntimeError, RuntimeErrorKind, now};
 use ring_state::InstanceReport;
 use ring_types::{Feature, Goal, InstanceId, RuntimeKind, Span};
 use tokio_util::task::AbortOnDropHandle;
 
 use self::clearing::Clearing;
+use crate::attachment::{Attachment, ClientRequest};
 use crate::context::{Context, backoff};
 use crate::desired::Desired;
 use crate::health::{History, Prober};
@@ -22,7 +24,7 @@ use crate::last_heartbeat::since_boot;
 use crate::ledger::LedgerError;
 use crate::mailbox::{ClaimAnswer, Grant, InstanceUpdate, Mailbox, short_id};
 use crate::record::{Phase, Record};
-use crate::step::{Claim, Durability, InstanceFacts, RunState, Shutdown, Step, next_step};
+use crate::step::{Claim, Client, Durability, InstanceFacts, RunState, Shutdown, Step, next_step};
 
 pub(crate) struct InstanceTask {
     context: Arc<Context>,
@@ -49,6 +51,10 @@ pub(crate) struct InstanceTask {
     run_state: RunState,
     /// Secrets and other data of the claim, from its grant to the start.
     grant: Grant,
+    /// The client of an attached job, until it has an answer.
+    client: Option<ClientRequest>,
+    /// From the start to the exit of an attached job, with the session of its client until that answer.
+    attachment: Option<(Attachment, Option<ExecSession>)>,
     /// The failing step and its number of consecutive failures.
     failing: Option<(&'static str, u32)>,
 }
@@ -87,6 +93,8 @@ impl InstanceTask {
             observed: None,
             run_state: RunState::default(),
             grant: Grant::default(),
+            client: None,
+            attachment: None,
             failing: None,
         }
     }
@@ -129,6 +137,7 @@ impl InstanceTask {
 
     fn next(&mut self) -> Step {
         self.check_writers();
+        self.await_client();
         self.decide(next_step)
     }
 
@@ -177,6 +186,12 @@ impl InstanceTask {
                 self.run_state.claim = Claim::None;
             }
             _ => {}
+        }
+        if let Some(request) = update.client {
+            self.accept_client(request);
+        }
+        if update.client_lost {
+            self.run_state.client = Client::Lost;
         }
         self.run_state.committed_state = self.run_state.committed_state.max(update.acknowledged);
         self.run_state.health = update.health.or(self.run_state.health.take());
@@ -288,6 +303,7 @@ impl InstanceTask {
         if record.phase >= Phase::Exited {
             self.context.outbox.drop_claim(self.instance);
         }
+        self.update_client(&record);
         self.record = Some(record);
         self.remember_runtime();
         Ok(())
@@ -311,7 +327,11 @@ impl InstanceTask {
 
     async fn start(&mut self) -> Result<(), StepError> {
         self.observed = None;
-        match self.runtime()?.start(self.instance).await {
+        let runtime = self.runtime()?;
+        if !self.attach(&*runtime).await? {
+            return Ok(());
+        }
+        match runtime.start(self.instance).await {
             Err(RuntimeError { kind: RuntimeErrorKind::Start(cause), message, obstacle, .. }) => {
                 (self.run_state.failure, self.run_state.obstacle) = (Some((cause, message)), obstacle);
             }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use ring_proto::cluster::v1::BlobKeys;
+use ring_state::StoredImage;
 use ring_types::Name;
 use ring_types::image::{Blob, ImageContents};
 
@@ -74,6 +75,22 @@ impl Blobs {
             self.spawn(|blobs| async move { blobs.store_on(member, &keys, None).await });
         }
         Ok(progress.offset)
+    }
+
+    /// Copies the blobs of an image into another namespace, in place of their upload. Returns false if it needs another call.
+    pub async fn copy_image(&self, image: &StoredImage, to: &Name) -> Result<bool> {
+        let digests: Vec<_> = image.blobs().map(|blob| blob.digest.clone()).collect();
+        let missing = self.missing(to, &digests).await?;
+        let copy = async {
+            for (key, offset) in missing {
+                let mut parts = self.read(&BlobKey::new(&image.namespace, key.digest())?, offset, Source::Complete, None);
+                while let Some((part, _)) = parts.next().await? {
+                    self.upload(&key, part).await?;
+                }
+            }
+            Ok(true)
+        };
+        tokio::time::timeout(COPY_WAIT, copy).await.unwrap_or(Ok(false))
     }
 
     /// Checks an image by the key of its config file, and stores its blobs on a quorum.

@@ -29,6 +29,18 @@ pub fn seal(key: &SecretKey, state: &State, spec: &Specification, password: &str
     Ok(RegistryPassword { sealed, key: sealed_with, digest: key.derive(&parts) })
 }
 
+/// Encrypts the password of `source` for a job with another name.
+pub fn copy(
+    key: &SecretKey,
+    state: &State,
+    source: &Deployment,
+    job: &Specification,
+) -> Result<Option<RegistryPassword>, SealError> {
+    let Some(stored) = &source.registry_password else { return Ok(None) };
+    let clear = keyring::open(key, state, stored.key, &context(&source.spec.namespace, source.manifest_name()), &stored.sealed)?;
+    seal(key, state, job, str::from_utf8(&clear).map_err(|_| SealError::Open)?).map(Some)
+}
+
 /// Returns a password, encrypted with the current data key.
 pub(crate) fn rekey(key: &SecretKey, state: &State, id: DeploymentId, digest: &[u8; 32]) -> Result<Vec<u8>, SealError> {
     let deployment = state.deployment(id).ok_or(SealError::Open)?;

@@ -151,9 +151,7 @@ const OPTIONS: &[(&str, &str, &str)] = &[
     ("ps", "--format", "select the format with -o, for example: ring ps -o json"),
     ("ps", "-f", "filter with: ring deployment list --status STATUS -l KEY=VALUE"),
     ("run", "--publish", "publish ports in a manifest, then run: ring apply FILE"),
-    ("run", "-i", "a job has no input; start a worker with ring apply, then run: ring exec -it NAME sh"),
     ("run", "-p", "publish ports in a manifest, then run: ring apply FILE"),
-    ("run", "-t", "a job has no terminal; start a worker with ring apply, then run: ring exec -it NAME sh"),
     ("scale", "--replicas", "write the number after the name: ring scale NAME=REPLICAS"),
     ("stop", "--time", "set the time between SIGTERM and SIGKILL with stop_grace in the manifest"),
     ("stop", "-t", "set the time between SIGTERM and SIGKILL with stop_grace in the manifest"),
@@ -299,7 +297,6 @@ mod tests {
             assert_eq!(hint, format!("use: ring {command}"), "{line}");
         }
         assert!(report("ring pull").unwrap().1.contains("nodes pull images"));
-        assert!(report("ring run -it alpine sh").unwrap().1.contains("ring exec -it"));
     }
 
     #[test]

@@ -30,7 +30,7 @@ fn run_exec(answer: impl Fn() -> Answer + Send + Sync + 'static) -> (support::Ra
 fn exec_requests_a_websocket_upgrade() {
     let (ran, asked) = run_exec(|| problem(409, "instance.not_running"));
     assert_eq!((ran.code, ran.out.as_str()), (5, ""), "{}", ran.err);
-    assert!(ran.err.starts_with("error: the node says no"), "{}", ran.err);
+    assert!(ran.err.contains("--from production/web -it -- COMMAND\nerror: the node says no"), "{}", ran.err);
     let [request] = asked.as_slice() else { panic!("{asked:?}") };
     assert_eq!(request.path, format!("/deployments/{ID}/exec?command=rm&command=a+b&container=1a2b&window=32"));
     for (name, value) in [

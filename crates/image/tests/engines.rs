@@ -35,7 +35,10 @@ fn with_engine(name: &str, kind: Kind, test: impl AsyncFnOnce(&Workstation) + Se
     let Some(lab) = builder.start_or_skip() else { return };
     let dir = lab.dir().to_owned();
     let program = match kind {
-        Kind::Docker => format!("DOCKER_HOST={} docker", lab.docker("w").url()),
+        Kind::Docker => {
+            let (docker, path) = (lab.docker("w"), ring_testkit::lab::docker_path());
+            format!("PATH='{path}' DOCKER_HOST={} DOCKER_CONFIG={} docker", docker.url(), docker.client_config().display())
+        }
         Kind::Podman => "BUILDAH_ISOLATION=chroot podman --root $dir/root --runroot $dir/run --tmpdir $dir/tmp \
                          --storage-driver vfs --cgroup-manager cgroupfs --events-backend none"
             .to_owned(),

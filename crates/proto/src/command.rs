@@ -14,7 +14,7 @@ message! {
         data_key_sealed, level,
     }
     ApplyConfig => ApplyConfig { id, namespace, name, data, binary, labels }
-    ApplyDeployment => ApplyDeployment { id, spec, registry_password, volumes, rerun, repeat, confirms_retention }
+    ApplyDeployment => ApplyDeployment { id, spec, registry_password, volumes, rerun, repeat, confirms_retention, source }
     ApplySecret => ApplySecret { id, namespace, name, sealed, key, digest, equal_to }
     CreateVolume => CreateVolume { id, namespace, name, driver, source, labels, node }
     ReplaceDeployment => Succession { id, successor, rollout_deadline }

@@ -14,7 +14,7 @@ use ring_types::ingress::{IpNet, PortSet};
 use ring_types::network::{Ipv4Net, NodeNetwork};
 use ring_types::{
     BackupPolicy, ClusterIncarnation, ClusterVersion, ContainerOptions, Cpu, Epoch, EventFilter, ExitStatus, Generation, Health,
-    KeyId, MemberId, Memory, Name, PullProgress, Revision, Span, Timestamp, Upload,
+    KeyId, MemberId, Memory, Name, OneOff, PullProgress, Revision, Span, Timestamp, Upload,
 };
 
 use crate::state::v1::Labels;
@@ -204,7 +204,7 @@ macro_rules! boxed {
     )*};
 }
 
-boxed! { BackupCommand BackupPolicy Upload ContainerOptions ExitStatus Health Migration NodeNetwork PullProgress PushImage Registration ReleaseCommand TransferCommand TrustCommand }
+boxed! { BackupCommand BackupPolicy Upload ContainerOptions ExitStatus Health Migration NodeNetwork OneOff PullProgress PushImage Registration ReleaseCommand TransferCommand TrustCommand }
 
 /// Types that are one number, text or byte string: `Type as Form: |value| to form, |form, at| from form`.
 macro_rules! scalars {

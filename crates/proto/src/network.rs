@@ -16,7 +16,7 @@ message! {
     LocalNetwork => LocalNetwork { plan, block }
     Peer => NetworkPeer { node, name, block, tunnel, ingress }
     Subnet => NetworkSubnet { prefix, namespace, runtime }
-    Service => NetworkService { namespace, name, virtual_ip, allow_from, aliases, stable }
+    Service => NetworkService { namespace, name, virtual_ip, allow_from, aliases, stable, round_robin }
     Endpoint => NetworkEndpoint { address, namespace, service, instance, slot, ready, wanted, member, routed_ports, host_suffix }
     TunnelStatus => TunnelStatus { device, port, problem, peers }
     PeerStatus => PeerStatus {

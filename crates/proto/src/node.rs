@@ -32,7 +32,7 @@ oneof! {
 
 enumeration! {
     Obstacle => Obstacle { DataMissing, UnknownUser, UploadConflict, Other }
-    Interruption => Interruption { HostShutdown, EngineRestart, Signal, HostMemory }
+    Interruption => Interruption { HostShutdown, EngineRestart, Signal, HostMemory, ClientLost }
     NodeStatus => NodeStatus { Joining, Ready, Unreachable, Lost }
     Goal => Goal { Run, Stop, Remove }
     InstanceState => InstanceState { Assigned, Claimed, Preparing, Starting, Running, Lost, Exited, Removed }

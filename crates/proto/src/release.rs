@@ -18,6 +18,7 @@ message! {
     ReleaseTarget => ReleaseTarget { namespace, name, if_release }
     ApplyRelease => ApplyRelease {
         target, on_failure, author, note, prune, namespaces, configs, deployments, force, rollout_deadline, secrets, files, watch,
+        partial,
     }
     RollbackRelease => RollbackRelease { target, to, author, note, prune, id_seed, rollout_deadline }
     AbortRelease => AbortRelease { target, author, id_seed }

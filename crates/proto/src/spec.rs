@@ -2,7 +2,7 @@
 
 use ring_types::{
     Autoscale, CanaryPolicy, CheckAction, CheckSpec, Concurrency, Constraint, ContainerOptions, DependencySpec, Device, EnvValue,
-    ImageConfig, Kind, LogPolicy, MountSpec, NetworkMode, OnNodeLoss, Overlap, Parallel, Permission, Placement, Port,
+    ImageConfig, Kind, LogPolicy, MountSpec, NetworkMode, OnNodeLoss, OneOff, Overlap, Parallel, Permission, Placement, Port,
     Prerequisite, Probe, ProcessOptions, Protocol, PullPolicy, ResourceAmounts, Resources, RestartOn, RestartPolicy, RuntimeKind,
     Schedule, SecurityLevel, Specification, Spread, Ulimit, UpdateOrder, UpdateParallelism, UpdatePolicy, Upload, UploadChanges,
     UserConfig, VolumeDriver, VolumeKind,
@@ -17,12 +17,13 @@ message! {
         namespace, name, kind, runtime, image, replicas, command, environment, ports, volumes, labels, resources, health_checks,
         config, network, autoscale, placement, restart, timeout, retries, depends_on, on_node_loss, stop_grace,
         stop_on_disconnect, schedule, parallel, concurrency, container, allow_from, routes, reschedule_with_data, update,
-        aliases, stable_name, every_node, node_group, keep_anonymous
+        aliases, stable_name, every_node, node_group, keep_anonymous, round_robin, one_off
         ; logs ; process ; restart_on
     }
     ProcessOptions => ProcessOptions {
         entrypoint, working_dir, stop_signal, init, hostname, user, group_add, tty, stdin_open, host_pid, pids_limit, security_opt,
     }
+    OneOff => OneOff { source, stdin, tty, has_data }
     Upload => Upload { image, file, changes }
     UpdatePolicy => UpdatePolicy { parallelism, order, deadline, canary, stop_delay }
     CanaryPolicy => CanaryPolicy { replicas, weight, duration, max_error_rate, keep_previous }
@@ -42,7 +43,7 @@ message! {
     Resources => Resources { limits, requests }
     ResourceAmounts => ResourceAmounts { cpu, memory }
     CheckSpec => HealthCheck {
-        kind, interval, timeout, threshold, on_failure, readiness, min_healthy_time, start_period,
+        kind, interval, timeout, threshold, on_failure, readiness, min_healthy_time, start_period, start_interval,
     }
     ImageConfig => ImageConfig { image_pull_policy, server, username, use_host_auth, image_pull_secret, user }
     UserConfig => UserConfig { id, group, privileged }

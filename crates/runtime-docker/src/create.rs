@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 
 use bollard::models::{
-    ContainerCreateBody, EndpointSettings, HostConfig, Mount, NetworkingConfig, PortBinding, ResourcesUlimits, RestartPolicy,
-    RestartPolicyNameEnum,
+    ContainerCreateBody, EndpointSettings, HostConfig, HostConfigLogConfig, Mount, NetworkingConfig, PortBinding,
+    ResourcesUlimits, RestartPolicy, RestartPolicyNameEnum,
 };
 use ring_runtime::Workload;
 use ring_runtime::priority::Priority;
@@ -14,18 +14,23 @@ use crate::labels;
 
 /// Only the command line of Docker knows this security option. It sends empty lists of protected paths instead.
 const SYSTEM_PATHS: &str = "systempaths";
+/// The log driver that stores nothing.
+pub(crate) const NO_LOG: &str = "none";
 
 /// The container of a workload. Its image, network and volumes must exist.
 pub(crate) fn container(workload: &Workload, node: Option<NodeId>, mounts: Vec<Mount>) -> ContainerCreateBody {
     let (spec, process) = (&*workload.spec, &workload.spec.process);
+    let (has_input, has_terminal) = spec.one_off.as_ref().map(|one_off| (one_off.stdin, one_off.tty)).unwrap_or_default();
     ContainerCreateBody {
         image: Some(spec.image.clone()),
         hostname: process.hostname.clone().or_else(|| workload.hostname.clone().filter(|_| spec.network != NetworkMode::Host)),
         entrypoint: process.entrypoint.clone(),
         working_dir: process.working_dir.clone(),
         stop_signal: process.stop_signal.clone(),
-        tty: process.tty.then_some(true),
-        open_stdin: process.stdin_open.then_some(true),
+        tty: (process.tty || has_terminal).then_some(true),
+        open_stdin: (process.stdin_open || has_input).then_some(true),
+        // Otherwise the program never reads the end of the input.
+        stdin_once: has_input.then_some(true),
         cmd: (!spec.command.is_empty()).then(|| spec.command.clone()),
         env: Some(workload.environment.iter().map(|(name, value)| format!("{name}={value}")).collect()),
         labels: Some(labels::container_labels(workload, node)),
@@ -46,6 +51,8 @@ fn host_config(spec: &Specification, mounts: Vec<Mount>) -> HostConfig {
     let shows_system_paths =
         spec.runtime == RuntimeKind::Docker && process.security_opt.iter().any(|option| option.starts_with(SYSTEM_PATHS));
     HostConfig {
+        // A console can show secrets, and a pipe can carry gigabytes.
+        log_config: spec.is_attached().then(|| HostConfigLogConfig { typ: Some(NO_LOG.to_owned()), config: None }),
         init: process.init.then_some(true),
         group_add: non_empty(process.group_add.clone()),
         pid_mode: process.host_pid.then(|| "host".to_owned()),

@@ -11,7 +11,8 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use ring_runtime::{
     AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, ImageCheck, InstanceStats, LogLine, LogRequest, MemoryUser,
-    NativeHealth, Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, ThawPlan, VolumeFolder, Workload,
+    NativeHealth, Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, TerminalSize, ThawPlan,
+    VolumeFolder, Workload,
 };
 use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span, StartFailure, Timestamp};
 use tokio::time::{Instant, sleep, timeout};
@@ -312,6 +313,10 @@ impl Runtime for DockerRuntime {
 
     async fn exec(&self, instance: InstanceId, request: ExecRequest) -> Result<ExecSession, RuntimeError> {
         exec::exec(&self.containers, instance, request).await
+    }
+
+    async fn attach(&self, instance: InstanceId, terminal: Option<TerminalSize>) -> Result<ExecSession, RuntimeError> {
+        exec::attach(&self.containers, instance, terminal).await
     }
 
     async fn stats(&self, instance: InstanceId) -> Result<InstanceStats, RuntimeError> {

@@ -3,7 +3,9 @@
 //! The API of the engine cannot end a command, and a command keeps running when its client disconnects. See [`end`] for the
 //! workaround.
 
+mod attach;
 mod end;
+mod held_input;
 mod input;
 mod output;
 mod processes;
@@ -24,11 +26,12 @@ use tokio::time::{Instant, sleep};
 use crate::client::{Client, status};
 use crate::containers::Containers;
 use crate::state::observed;
+pub(crate) use attach::attach;
 pub(crate) use end::{Purpose, end};
 pub(crate) use output::exit_code;
 
 use end::EndOnDrop;
-use input::Input;
+use input::{Input, Subject};
 
 /// Time limit for setting the terminal size. Programs read the size early, but the engine rejects it until the command has
 /// started.
@@ -59,7 +62,9 @@ pub(crate) async fn exec(
     let (id, address, has_terminal) = (exec.clone(), containers.client.address(), request.terminal.is_some());
     let response = containers.client.request(|docker| async move {
         if has_terminal {
-            return terminal::start(&address, docker.client_version(), &id).await;
+            let path = format!("/v{}/exec/{id}/start", docker.client_version());
+            let (output, input) = terminal::connect(&address, &path, r#"{"Detach":false,"Tty":true}"#).await?;
+            return Ok(StartExecResults::Attached { output, input });
         }
         docker.start_exec(&id, Some(StartExecOptions::default())).await
     });
@@ -73,11 +78,12 @@ pub(crate) async fn exec(
             None => return Err(failed(containers, instance, &error)),
         },
     };
+    let subject = Subject::Command(exec.clone());
     if let Some(size) = request.terminal {
-        resize_when_started(Arc::clone(&containers.client), exec.clone(), size);
+        resize_when_started(Arc::clone(&containers.client), subject.clone(), size, RESIZE_TIMEOUT);
     }
-    let input = Input::new(&containers.client, exec.clone(), request.stdin.then_some(input), request.terminal.is_some());
-    let output = read_ahead::start(Arc::clone(&containers.client), exec.clone(), output, ending.may_disconnect());
+    let input = Input::new(&containers.client, subject.clone(), request.stdin.then_some(input), request.terminal.is_some());
+    let output = read_ahead::start(Arc::clone(&containers.client), subject, output, ending.may_disconnect());
     let events = output::events(Arc::clone(containers), exec, output, ending);
     Ok(ExecSession { events, input: Box::new(input) })
 }
@@ -128,10 +134,10 @@ fn exec_error(instance: InstanceId, what: &str) -> RuntimeError {
     RuntimeError::new(RuntimeErrorKind::Other, format!("cannot run a command in instance {instance}: {what}"))
 }
 
-fn resize_when_started(client: Arc<Client>, exec: String, size: TerminalSize) {
+fn resize_when_started(client: Arc<Client>, subject: Subject, size: TerminalSize, limit: Duration) {
     tokio::spawn(async move {
-        let deadline = Instant::now() + RESIZE_TIMEOUT;
-        while input::resize(&client, &exec, size).await.is_err() && Instant::now() < deadline {
+        let deadline = Instant::now() + limit;
+        while subject.resize(&client, size).await.is_err() && Instant::now() < deadline {
             sleep(Duration::from_millis(10)).await;
         }
     });

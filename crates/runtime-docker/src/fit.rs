@@ -28,7 +28,7 @@ pub(crate) async fn fit(
     };
     let host = body.host_config.get_or_insert_default();
     clamp(host, facts.processors);
-    host.log_config = rotation::options(&containers.config, facts.log_driver.as_deref());
+    host.log_config = host.log_config.take().or_else(|| rotation::options(&containers.config, facts.log_driver.as_deref()));
     let image = body.image.as_deref().unwrap_or_default();
     if body.user.is_none() && user.id.is_some() != user.group.is_some() {
         body.user = Some(merge_user(user, &config_of(containers, image).await?.user.unwrap_or_default()));

@@ -31,16 +31,24 @@ pub(crate) fn config(spec: &Specification) -> Option<HealthConfig> {
 /// the command instead.
 fn native_config(spec: &Specification) -> Option<HealthConfig> {
     let (_, check) = spec.native_check().filter(|_| spec.runtime == RuntimeKind::Docker)?;
-    let Probe::Command { command } = &check.kind else { return None };
-    let script = format!("{TIMEOUT_MARK}{}; {}", check.timeout.0, exec::probe_script(command));
+    let (test, timeout) = match &check.kind {
+        Probe::Command { command } => {
+            let script = format!("{TIMEOUT_MARK}{}; {}", check.timeout.0, exec::probe_script(command));
+            (vec!["CMD-SHELL".to_owned(), script], Span(check.timeout.0.saturating_add(END_TIME.0)))
+        }
+        Probe::Exec { command } => ([&["CMD".to_owned()], &command[..]].concat(), check.timeout),
+        // The engine takes the command and each value of zero from the image.
+        Probe::Image => (Vec::new(), check.timeout),
+        Probe::Tcp { .. } | Probe::Http { .. } => return None,
+    };
     Some(HealthConfig {
-        test: Some(vec!["CMD-SHELL".to_owned(), script]),
+        test: Some(test),
         interval: nanoseconds(check.interval),
-        timeout: nanoseconds(Span(check.timeout.0.saturating_add(END_TIME.0))),
+        timeout: nanoseconds(timeout),
         retries: Some(check.threshold.into()),
         start_period: nanoseconds(check.start_period),
         // Without this value, Docker probes every five seconds during the start period.
-        start_interval: nanoseconds(check.interval),
+        start_interval: nanoseconds(check.interval_at_start()),
     })
 }
 
@@ -110,6 +118,7 @@ mod tests {
             readiness,
             min_healthy_time: Span::seconds(10),
             start_period: Span::seconds(30),
+            start_interval: None,
         };
         let spec = Specification::new(name("shop"), name("api"), Kind::Worker, runtime, "app:1");
         Specification { health_checks: vec![check], ..spec }
@@ -126,6 +135,21 @@ mod tests {
         assert_eq!((config.retries, config.start_period), (Some(4), Some(30_000_000_000)));
         assert_eq!(super::config(&spec(RuntimeKind::Docker, false)), None);
         assert_eq!(super::config(&spec(RuntimeKind::Podman, true)), None);
+    }
+
+    #[test]
+    fn the_engine_runs_each_form_of_a_compose_check() {
+        let config = |kind: Probe, start_interval| {
+            let mut spec = spec(RuntimeKind::Docker, true);
+            let (on_failure, min_healthy_time, interval) = (CheckAction::Alert, Span::ZERO, Span::seconds(30));
+            let check = &mut spec.health_checks[0];
+            *check = CheckSpec { kind, on_failure, min_healthy_time, interval, start_interval, ..check.clone() };
+            config(&spec).unwrap()
+        };
+        let list = config(Probe::Exec { command: vec!["pg_isready".to_owned()] }, None);
+        assert_eq!((list.test.unwrap().join(" "), list.start_interval), ("CMD pg_isready".to_owned(), Some(5_000_000_000)));
+        assert_eq!(config(Probe::Command { command: "true".to_owned() }, Some(Span(250))).start_interval, Some(250_000_000));
+        assert_eq!(config(Probe::Image, None).test, Some(Vec::new()));
     }
 
     #[test]

@@ -16,14 +16,23 @@ use crate::client::Client;
 /// The beginning of the paths of Podman's native API.
 pub(crate) const LIBPOD: &str = "/v4.0.0/libpod";
 
+pub(crate) type Socket = Either<UnixStream, TcpStream>;
+
+/// Also returns the host of a request.
+pub(crate) async fn open(address: &str) -> std::io::Result<(Socket, &str)> {
+    if let Some(path) = address.strip_prefix("unix://") {
+        return Ok((Either::Left(UnixStream::connect(path).await?), "localhost"));
+    }
+    let host = address.split_once("://").map_or(address, |(_, host)| host).trim_end_matches('/');
+    Ok((Either::Right(TcpStream::connect(host).await?), host))
+}
+
 /// Sends a request to the engine at `address` on a new connection. The caller sets the timeout.
 pub(crate) async fn send(address: &str, request: Builder, body: String) -> Result<Response<Incoming>, Error> {
-    let (stream, host) = if let Some(path) = address.strip_prefix("unix://") {
-        (Either::Left(UnixStream::connect(path).await?), "localhost")
-    } else {
-        let host = address.split_once("://").map_or(address, |(_, host)| host).trim_end_matches('/');
-        (Either::Right(TcpStream::connect(host).await?), host)
-    };
+    send_on(open(address).await?, request, body).await
+}
+
+pub(crate) async fn send_on((stream, host): (Socket, &str), request: Builder, body: String) -> Result<Response<Incoming>, Error> {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     // The task ends when the response is dropped.
     tokio::spawn(connection.with_upgrades());

@@ -29,6 +29,13 @@ pub(crate) async fn lines(
 ) -> Result<BoxStream<'static, Result<LogLine, RuntimeError>>, RuntimeError> {
     // The cached id may belong to a deleted container. Its log would look like a failure of the engine, or like no output.
     let container = Box::new(containers.inspect(instance).await?.ok_or_else(|| absent(instance))?);
+    let driver = container.host_config.as_ref().and_then(|host| host.log_config.as_ref()?.typ.as_deref());
+    // Only its client gets the output of an attached job.
+    let is_interactive =
+        container.config.as_ref().is_some_and(|config| config.open_stdin == Some(true)) || has_terminal(&container);
+    if is_interactive && driver == Some(crate::create::NO_LOG) {
+        return Ok(stream::empty().boxed());
+    }
     let is_terminal = has_terminal(&container);
     let (request, surplus) = tail::tail_request(&containers, instance, &container, request).await?;
     let mut gap = surplus == 0 && truncation::is_truncated(&containers, instance, request.since).await;

@@ -311,6 +311,7 @@ fn checked(command: &str, interval: Span) -> Workload {
         readiness: true,
         min_healthy_time: Span::seconds(1),
         start_period: Span::seconds(300),
+        start_interval: None,
     }];
     job
 }

@@ -118,6 +118,7 @@ async fn only_the_agent_runs_the_check_of_the_image(daemon: &Daemon) {
         readiness: true,
         min_healthy_time: Span::ZERO,
         start_period: Span::ZERO,
+        start_interval: None,
     };
     for (mut job, threshold) in [(stored(&Arc::new(image("two")), &[]), Some(5)), (workload(&["true"]), None)] {
         Arc::make_mut(&mut job.spec).health_checks.push(own.clone());

@@ -41,6 +41,7 @@ async fn native_probe(runtime: &dyn Runtime, script: &str) {
         readiness: true,
         min_healthy_time: Span::seconds(1),
         start_period: Span::ZERO,
+        start_interval: None,
     }];
     launch(runtime, &worker).await;
     let deadline = Instant::now() + Duration::from_mins(2);

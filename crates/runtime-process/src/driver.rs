@@ -13,7 +13,8 @@ use futures::stream::BoxStream;
 use ring_runtime::priority::killed_for_host;
 use ring_runtime::{
     AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, KnownDir, LogLine, LogRequest, MemoryUser,
-    Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, ThawPlan, VolumeFolder, Workload, remove_all,
+    Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, TerminalSize, ThawPlan, VolumeFolder, Workload,
+    remove_all,
 };
 use ring_runtime_host::hints::Hints;
 use ring_runtime_host::locks::Locks;
@@ -273,6 +274,10 @@ impl Runtime for ProcessRuntime {
 
     async fn exec(&self, instance: InstanceId, request: ExecRequest) -> Result<ExecSession, RuntimeError> {
         self.shared.exec(instance, request).await
+    }
+
+    async fn attach(&self, instance: InstanceId, terminal: Option<TerminalSize>) -> Result<ExecSession, RuntimeError> {
+        self.shared.blocking(move |shared| crate::attach::connect(&shared.dir(instance), terminal)).await
     }
 
     async fn stats(&self, instance: InstanceId) -> Result<InstanceStats, RuntimeError> {

@@ -77,6 +77,16 @@ impl InstanceDir {
         path.file_name()?.to_str()?.parse().ok().filter(|number| self.volume(*number) == path)
     }
 
+    /// The named pipes of an attached job: input, output, error output, and one whose first byte ends the input.
+    pub(crate) fn pipes(&self) -> [PathBuf; 4] {
+        ["stdin", "stdout", "stderr", "stdin-end"].map(|name| self.0.join(name))
+    }
+
+    /// The link to the terminal of an attached job.
+    pub(crate) fn terminal(&self) -> PathBuf {
+        self.0.join("terminal")
+    }
+
     pub(crate) fn files(&self) -> PathBuf {
         self.0.join("files")
     }

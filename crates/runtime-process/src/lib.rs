@@ -16,6 +16,7 @@
 //!
 //! Under systemd, the unit of the agent needs `KillMode=process`. Otherwise systemd kills the shims when it stops the agent.
 
+mod attach;
 mod cgroup;
 mod driver;
 mod env;
@@ -32,6 +33,7 @@ mod shim;
 mod start;
 mod stats;
 mod stop;
+mod terminal;
 mod user;
 mod watch;
 

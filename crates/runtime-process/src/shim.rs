@@ -7,7 +7,6 @@ mod exec_session;
 mod execute;
 mod log_copy;
 mod orphans;
-mod terminal;
 
 use std::ffi::OsString;
 use std::io::{self, Read, Write};
@@ -89,7 +88,7 @@ async fn supervise(dir: &InstanceDir, order: StartOrder) -> io::Result<()> {
         answer(&ShimAnswer::Already);
         return Ok(());
     }
-    match execute(&order, &dir.work(), cgroup.as_ref()) {
+    match execute(&order, dir, cgroup.as_ref()) {
         ExecuteResult::Running(child) => run(dir, *child, (&mut children, &mut terminate), logs, cgroup).await,
         ExecuteResult::Failed { outcome, message } => {
             if let Some(cgroup) = &cgroup {

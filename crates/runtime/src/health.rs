@@ -19,6 +19,7 @@ pub struct ImageCheck {
     pub interval: u64,
     pub timeout: u64,
     pub start_period: u64,
+    pub start_interval: u64,
     pub retries: u32,
 }
 
@@ -34,6 +35,7 @@ impl ImageCheck {
             interval: number("Interval"),
             timeout: number("Timeout"),
             start_period: number("StartPeriod"),
+            start_interval: number("StartInterval"),
             retries: number("Retries").try_into().unwrap_or(u32::MAX),
         }
     }
@@ -54,6 +56,8 @@ impl ImageCheck {
             interval: time(own.interval, self.interval).unwrap_or(DEFAULT_TIME),
             timeout: time(own.timeout, self.timeout).unwrap_or(DEFAULT_TIME),
             start_period: time(own.start_period, self.start_period).unwrap_or(Span::ZERO),
+            start_interval: time(own.start_interval.unwrap_or(Span::ZERO), self.start_interval)
+                .filter(|_| own.has_compose_timing()),
             threshold: [own.threshold, self.retries].into_iter().find(|count| *count > 0).unwrap_or(DEFAULT_RETRIES),
             ..own.clone()
         })

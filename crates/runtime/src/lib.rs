@@ -253,6 +253,13 @@ pub trait Runtime: Send + Sync + 'static {
         Err(RuntimeError::new(RuntimeErrorKind::Other, format!("the {} runtime cannot run commands in an instance", self.kind())))
     }
 
+    /// Connects to the input and output of an [attached](ring_types::OneOff::is_attached) instance before its start, so that no
+    /// output is lost. The events end with the output, and have no exit code. Only `close` ends the input, also if the agent dies.
+    async fn attach(&self, instance: InstanceId, terminal: Option<TerminalSize>) -> Result<ExecSession, RuntimeError> {
+        let _ = (instance, terminal);
+        Err(RuntimeError::other(format!("the {} runtime cannot attach to an instance", self.kind())))
+    }
+
     /// Results of the runtime's own health check. None when the runtime does not check the instance, so that the agent has to
     /// probe it. [`ring_types::Specification::native_check`] selects the check.
     async fn health(&self, instance: InstanceId) -> Result<Option<NativeHealth>, RuntimeError> {
@@ -261,7 +268,7 @@ pub trait Runtime: Send + Sync + 'static {
     }
 
     /// The `HEALTHCHECK` of the image of an instance with [`ring_types::Probe::Image`]. None when the image has none. The agent
-    /// runs this check, so the runtime must not run it too.
+    /// runs this check unless [`Self::health`] has results, so the runtime must not run it without them.
     async fn image_check(&self, instance: InstanceId) -> Result<Option<ImageCheck>, RuntimeError> {
         let _ = instance;
         Ok(None)

@@ -26,6 +26,7 @@ mod migration;
 mod mount_rules;
 mod named_objects;
 mod network;
+mod one_off;
 mod outages;
 mod plain;
 mod plan;

@@ -420,6 +420,8 @@ pub struct ApplyDeployment {
     pub repeat: bool,
     /// The author may delete backups, so a shorter retention applies at once. Requires cluster version 6.
     pub confirms_retention: bool,
+    /// The version whose image, files and values of secrets a one-off job gets. Requires cluster version 6.
+    pub source: Option<DeploymentId>,
 }
 
 impl ApplyDeployment {
@@ -433,6 +435,7 @@ impl ApplyDeployment {
             rerun: false,
             repeat: false,
             confirms_retention: false,
+            source: None,
         }
     }
 }

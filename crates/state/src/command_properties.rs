@@ -171,6 +171,7 @@ impl ReleaseCommand {
                 let manifest = of_manifest(&request.namespaces, &request.configs, &request.secrets, &request.deployments);
                 let is_watched = request.watch > Span::ZERO || !request.files.is_empty();
                 let own = if is_watched { Feature::WatchedReleases } else { Feature::Releases };
+                let own = if request.partial { Feature::PartialReleases } else { own };
                 Properties { feature: Feature::newest([own].into_iter().chain(manifest.feature)), ..manifest }
             }
             Self::Rollback(_) | Self::Abort(_) | Self::Promote(_) => of(Named("release", namespace, name, &"")),

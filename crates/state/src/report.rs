@@ -64,7 +64,7 @@ impl InstanceReport {
         let reason = match self.interruption.take() {
             None | Some(Interruption::HostMemory) => return,
             Some(Interruption::HostShutdown) => UnknownExit::HostRestarted,
-            Some(Interruption::EngineRestart | Interruption::Signal) => UnknownExit::InstanceVanished,
+            Some(Interruption::EngineRestart | Interruption::Signal | Interruption::ClientLost) => UnknownExit::InstanceVanished,
         };
         if let Some(exit) = &mut self.exit {
             exit.outcome = ExitOutcome::Unknown(reason);

@@ -75,6 +75,7 @@ fn web(namespace: &str, label: &str, routes: Vec<RouteDefinition>) -> Specificat
         readiness: false,
         min_healthy_time: Span::ZERO,
         start_period: Span::ZERO,
+        start_interval: None,
     };
     Specification { namespace: name(namespace), routes, health_checks: vec![check], ..worker(label, 1) }
 }

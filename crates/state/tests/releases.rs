@@ -89,6 +89,7 @@ impl World {
             secrets: Vec::new(),
             files: Vec::new(),
             watch: Span::ZERO,
+            partial: false,
         }
     }
 

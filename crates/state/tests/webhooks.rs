@@ -159,6 +159,7 @@ fn checked(replicas: u32, image: &str) -> ring_types::Specification {
         readiness: true,
         min_healthy_time: ring_types::Span::ZERO,
         start_period: ring_types::Span::ZERO,
+        start_interval: None,
     }];
     spec
 }

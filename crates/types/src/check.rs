@@ -54,6 +54,27 @@ pub struct CheckSpec {
     pub min_healthy_time: Span,
     /// Failures within this time after the start do not count.
     pub start_period: Span,
+    /// Time between probes within `start_period`, until one has passed. Requires cluster version 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_interval: Option<Span>,
+}
+
+impl CheckSpec {
+    /// The default of Compose.
+    const START_INTERVAL: Span = Span::seconds(5);
+
+    /// The first probe follows a whole interval, and one success decides. Each check of a Compose file has this form, in which an
+    /// earlier probe could take the temporary server of a database for the real one.
+    pub const fn has_compose_timing(&self) -> bool {
+        let only_gates = self.readiness && matches!(self.on_failure, CheckAction::Alert) && self.min_healthy_time.0 == 0;
+        self.start_interval.is_some() || (only_gates && !matches!(self.kind, Probe::Tcp { .. } | Probe::Http { .. }))
+    }
+
+    /// The time between probes within `start_period`.
+    pub fn interval_at_start(&self) -> Span {
+        let default = if self.has_compose_timing() { self.interval.min(Self::START_INTERVAL) } else { self.interval };
+        self.start_interval.unwrap_or(default)
+    }
 }
 
 impl From<HealthCheck> for CheckSpec {
@@ -64,14 +85,15 @@ impl From<HealthCheck> for CheckSpec {
             CheckKind::Http { url } => Probe::Http { url },
             CheckKind::Command { command } => Probe::Command { command },
         };
-        Self { kind, interval, timeout, threshold, on_failure, readiness, min_healthy_time, start_period }
+        Self { kind, interval, timeout, threshold, on_failure, readiness, min_healthy_time, start_period, start_interval: None }
     }
 }
 
 /// Later methods become shell commands, because reports refer to a check by its position in the list.
 impl From<CheckSpec> for HealthCheck {
     fn from(check: CheckSpec) -> Self {
-        let CheckSpec { kind, interval, timeout, mut threshold, on_failure, readiness, min_healthy_time, start_period } = check;
+        let CheckSpec { kind, interval, timeout, mut threshold, on_failure, readiness, min_healthy_time, start_period, .. } =
+            check;
         let kind = match kind {
             Probe::Tcp { port } => CheckKind::Tcp { port },
             Probe::Http { url } => CheckKind::Http { url },

@@ -182,6 +182,10 @@ features! {
         BucketOptions = "a certificate authority or virtual hosts for a bucket";
         RestoreModes = "a drill, or a restore without the former hosts";
         SlotHostNames = "a host name that a slot keeps";
+        StartInterval = "start_interval";
+        RoundRobin = "network.round_robin";
+        OneOffJobs = "a job with the settings of another deployment";
+        PartialReleases = "a release of single services";
     }
 }
 
@@ -214,8 +218,8 @@ impl ClusterVersion {
 
 impl Specification {
     /// The features that the specification uses, possibly with repetitions.
+    // The pattern has no `..`, so that a new field does not compile without a decision about its version.
     pub fn features(&self) -> impl Iterator<Item = Feature> {
-        // The pattern has no `..`, so that a new field does not compile without a decision about its version.
         let Self {
             namespace: _,
             name: _,
@@ -257,8 +261,11 @@ impl Specification {
             node_group,
             restart_on,
             keep_anonymous,
+            round_robin,
+            one_off,
         } = self;
         let parts = volumes.iter().flat_map(mount_features).chain(routes.iter().flat_map(RouteDefinition::features));
+        let parts = parts.chain(health_checks.iter().flat_map(check_features)).chain(update_features(update.as_ref()));
         parts.chain(depends_on.iter().filter_map(|one| condition_feature(one.condition))).chain(Feature::used([
             (schedule.is_some(), Feature::Schedules),
             (parallel.is_some(), Feature::ParallelJobs),
@@ -268,21 +275,34 @@ impl Specification {
             (container.is_some(), Feature::ContainerOptions),
             (stop_on_disconnect.is_some(), Feature::StopOnDisconnect),
             (*reschedule_with_data, Feature::RescheduleWithData),
-            (update.is_some(), Feature::UpdatePolicy),
-            (update.is_some_and(|update| update.canary.is_some()), Feature::Canaries),
             (!logs.is_default(), Feature::LogPolicy),
             (self.stored_image().is_some(), Feature::StoredImages),
             (!process.is_default(), Feature::ProcessOptions),
-            (health_checks.iter().any(|check| matches!(check.kind, Probe::Exec { .. })), Feature::ExecChecks),
-            (health_checks.iter().any(|check| check.kind == Probe::Image), Feature::ImageChecks),
             (!aliases.is_empty(), Feature::Aliases),
             (*stable_name, Feature::StableNames),
             (*every_node, Feature::EveryNode),
             (node_group.is_some(), Feature::NodeGroups),
             (*restart_on != RestartOn::Always, Feature::RestartOn),
             (*keep_anonymous, Feature::KeepAnonymous),
+            (*round_robin, Feature::RoundRobin),
+            (one_off.is_some(), Feature::OneOffJobs),
         ]))
     }
+}
+
+fn check_features(check: &crate::CheckSpec) -> impl Iterator<Item = Feature> {
+    Feature::used([
+        (matches!(check.kind, Probe::Exec { .. }), Feature::ExecChecks),
+        (check.kind == Probe::Image, Feature::ImageChecks),
+        (check.start_interval.is_some(), Feature::StartInterval),
+    ])
+}
+
+fn update_features(update: Option<&crate::UpdatePolicy>) -> impl Iterator<Item = Feature> {
+    Feature::used([
+        (update.is_some(), Feature::UpdatePolicy),
+        (update.is_some_and(|one| one.canary.is_some()), Feature::Canaries),
+    ])
 }
 
 const fn condition_feature(condition: Prerequisite) -> Option<Feature> {

@@ -19,6 +19,8 @@ pub enum Interruption {
     Signal,
     /// The kernel or the agent killed the process because the host had no free memory, and not because of its own limit.
     HostMemory,
+    /// The client of an attached job has disconnected, so the program may have read only a part of its input.
+    ClientLost,
 }
 
 words!(Interruption {
@@ -26,6 +28,7 @@ words!(Interruption {
     EngineRestart = "engine_restarted",
     Signal = "interrupted",
     HostMemory = "host_memory",
+    ClientLost = "client_lost",
 });
 
 impl Interruption {
@@ -41,6 +44,7 @@ impl Interruption {
             Self::EngineRestart => "a stop or restart of the container engine interrupted it",
             Self::Signal => "a stop signal from outside of ring interrupted it",
             Self::HostMemory => "its host ran out of memory",
+            Self::ClientLost => "the connection to its client broke",
         }
     }
 }

@@ -27,6 +27,7 @@ mod mount;
 mod name;
 pub mod network;
 mod node;
+mod one_off;
 pub mod output;
 mod plural;
 mod process;
@@ -68,6 +69,7 @@ pub use log_policy::LogPolicy;
 pub use mount::{MountSpec, Permission, VolumeDriver, VolumeKind, is_export};
 pub use name::{Name, NameError, invisible};
 pub use node::{NodeCapacity, NodeInfo, NodeStatus, RuntimeReport};
+pub use one_off::{OneOff, OneOffOptions};
 #[doc(hidden)]
 pub use plural::counted;
 pub use process::{ProcessOptions, signal};

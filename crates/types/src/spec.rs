@@ -10,7 +10,7 @@ use crate::ingress::RouteDefinition;
 use crate::status::words;
 use crate::{
     Autoscale, CheckSpec, Concurrency, ContainerOptions, DependencySpec, EnvValue, ImageConfig, LogPolicy, MountSpec, Name,
-    Parallel, Placement, Port, Probe, ProcessOptions, Resources, RestartOn, RestartPolicy, Schedule, Span, UpdatePolicy,
+    OneOff, Parallel, Placement, Port, Probe, ProcessOptions, Resources, RestartOn, RestartPolicy, Schedule, Span, UpdatePolicy,
     VolumeKind,
 };
 
@@ -167,6 +167,11 @@ pub struct Specification {
     /// The anonymous volumes of a slot survive updates.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_anonymous: bool,
+    /// A stable name answers with the addresses of the instances instead of the virtual IP. Requires cluster version 6.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub round_robin: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub one_off: Option<Box<OneOff>>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -220,6 +225,8 @@ impl Specification {
             node_group: None,
             restart_on: RestartOn::Always,
             keep_anonymous: false,
+            round_robin: false,
+            one_off: None,
         }
     }
 
@@ -252,10 +259,14 @@ impl Specification {
         self.retries.saturating_add(1)
     }
 
-    /// The health check that a runtime with built-in checks executes itself, with its index. It is the first readiness check of
-    /// type `command`: a container supports only one.
+    /// The health check that a runtime with built-in checks executes itself, with its index. It is the first readiness check with
+    /// a script or with the timing of Compose: a container supports only one.
     pub fn native_check(&self) -> Option<(usize, &CheckSpec)> {
-        let native = |check: &CheckSpec| check.readiness && matches!(check.kind, Probe::Command { .. });
+        let native = |check: &CheckSpec| match check.kind {
+            Probe::Command { .. } => check.readiness,
+            Probe::Exec { .. } | Probe::Image => check.readiness && check.has_compose_timing(),
+            Probe::Tcp { .. } | Probe::Http { .. } => false,
+        };
         self.health_checks.iter().enumerate().find(|(_, check)| native(check))
     }
 

@@ -1,7 +1,6 @@
 //! Which image runs if a Compose file names a tag that the workstation has, and which layers a node fetches.
 
 use ring_guard::Need;
-use ring_testkit::command::{command, run};
 use ring_testkit::lab::{DockerOptions, IMAGE};
 use ring_testkit::work::IN_TIME;
 use ring_testkit::workstation::{HOST, Workstation};
@@ -11,25 +10,23 @@ use super::MIB;
 
 #[test]
 fn the_local_build_runs_with_the_classic_store() {
-    check("tags", None);
+    check("tags", true);
 }
 
 #[test]
 fn the_local_build_runs_with_the_containerd_store() {
-    if run(command("dockerd", ["--help"])).is_ok_and(|help| help.stdout.contains("--feature")) {
-        check("tags-ctd", Some("--feature=containerd-snapshotter=true"));
-    } else {
-        ring_guard::skip("this test needs a current Docker: run scripts/test current-docker");
-    }
+    check("tags-ctd", false);
 }
 
-fn check(name: &str, store: Option<&str>) {
+fn check(name: &str, classic_store: bool) {
     if !ring_guard::has(&[Need::Program("docker-registry")]) {
         return;
     }
-    let arguments = store.into_iter().chain(["--insecure-registry=0.0.0.0/0"]).map(str::to_owned).collect();
+    let arguments = vec!["--insecure-registry=0.0.0.0/0".to_owned()];
     let builder = Lab::builder(name).hosts(["c1"]).docker_hosts(["a1", HOST]);
-    let Some(lab) = builder.docker_options(DockerOptions { arguments, ..DockerOptions::default() }).start_or_skip() else {
+    let Some(lab) =
+        builder.docker_options(DockerOptions { classic_store, arguments, ..DockerOptions::default() }).start_or_skip()
+    else {
         return;
     };
     let (cluster, server) = (Cluster::in_lab(&lab, &["c1"], &["a1"]).unwrap(), lab.host("c1"));
@@ -68,7 +65,8 @@ fn check(name: &str, store: Option<&str>) {
         let before = received();
         assert_eq!((deploy().as_str(), is_stored()), (word, true));
         // containerd cannot reuse the compressed layers of the pulled image.
-        assert!(received() - before < MIB || (store.is_some() && word == "changed"), "the node has fetched a layer that it has");
+        let is_excused = lab.docker("a1").has_containerd_store() && word == "changed";
+        assert!(received() - before < MIB || is_excused, "the node has fetched a layer that it has");
     }
     // The remaining image must not depend on the one whose layers it shares.
     lab.docker("a1").ok(["system", "prune", "--all", "--force"]).unwrap();
@@ -79,5 +77,5 @@ fn check(name: &str, store: Option<&str>) {
     drop(registry);
     assert!(shell("ring apply").stdout.contains("unchanged"), "an outage of the registry has changed the image");
     name_in_file("third:1");
-    assert!(shell("ring apply --dry-run").stderr.contains("can differ from the local one"));
+    assert_eq!(deploy(), "pushed", "Compose runs the local image without its registry");
 }

@@ -9,6 +9,7 @@
 //! - An image without a check is ready at once, but unproven for [`WINDOW`] unless the instance has another check.
 //! - Until it first passes, a check gets *early* probes between its intervals. Their failures do not count. Of readiness checks,
 //!   only command lists and the checks of images get them.
+//! - A check with the [timing of Compose](CheckSpec::has_compose_timing) gets none, and its first success ends its `start_period`.
 //! - After a restart of the agent, each check keeps its last reported result until new probes change it.
 
 use ring_runtime::ImageCheck;
@@ -96,7 +97,7 @@ impl Checks {
                 of_route: false,
                 awaits_window: false,
             };
-            check.begin_early_probes(now);
+            check.begin(now);
             check
         };
         Self { checks: specs.iter().enumerate().map(check).collect() }
@@ -114,6 +115,7 @@ impl Checks {
             readiness: false,
             min_healthy_time: if is_gated { Span::ZERO } else { WINDOW },
             start_period: Span::ZERO,
+            start_interval: None,
         };
         let added = Self::new(&ports.iter().map(check).collect::<Vec<_>>(), now, held).checks.into_iter();
         self.checks.extend(added.filter(|check| !check.proven).map(|check| Check { of_route: true, ..check }));
@@ -131,7 +133,7 @@ impl Checks {
         let Some(check) = self.checks.get_mut(place) else { return };
         if let Some(spec) = image.and_then(|image| image.complete(&check.spec)) {
             (check.spec, check.next) = (spec, Some(now));
-            check.begin_early_probes(now);
+            check.begin(now);
         } else {
             (check.ready, check.proven, check.failing) = (true, true, None);
             // Without `readiness`, the leader waits for `min_healthy_time`.
@@ -209,7 +211,12 @@ impl Checks {
 }
 
 impl Check {
-    fn begin_early_probes(&mut self, now: Age) {
+    /// Selects the time of the first probes.
+    fn begin(&mut self, now: Age) {
+        if self.spec.has_compose_timing() {
+            self.next = self.next.max(Some(self.delay(Span::ZERO)));
+            return;
+        }
         let early = if self.spec.readiness {
             let applies = !self.ready && matches!(self.spec.kind, Probe::Exec { .. });
             applies.then_some(EarlyProbes { counts_from: Span(now.0 + self.spec.interval.0), has_passed: false })
@@ -232,6 +239,9 @@ impl Check {
 
     /// Time from the start of a probe to the next one.
     fn delay(&self, started_at: Age) -> Span {
+        if self.spec.has_compose_timing() && self.spec.kind != Probe::Image && started_at < self.spec.start_period {
+            return self.spec.interval_at_start().max(MIN_INTERVAL);
+        }
         let Some(early) = self.early else { return interval(&self.spec) };
         let grown = if early.has_passed { 0 } else { started_at.0 / EARLY_DIVISOR };
         Span(grown.min(early.counts_from.0.saturating_sub(started_at.0))).max(EARLY_INTERVAL)
@@ -240,6 +250,9 @@ impl Check {
     fn record_success(&mut self, now: Age) {
         self.failures = (0, 0);
         self.failing = None;
+        if self.spec.has_compose_timing() {
+            self.spec.start_period = Span::ZERO;
+        }
         match &mut self.early {
             Some(early) if !early.has_passed && self.spec.readiness => early.has_passed = true,
             _ => {

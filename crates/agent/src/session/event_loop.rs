@@ -309,6 +309,8 @@ impl SessionLoop {
         let answer = if let Some(request) = start.volume.take() {
             let (context, instances) = (Arc::clone(&self.context), Arc::clone(&self.instances));
             self.execs.begin(&start, async move { Ok(crate::volumes::open(context, instances, request)?) })
+        } else if start.attach {
+            self.execs.attach(&self.instances, &start)
         } else if let Some(port) = start.port {
             self.execs.begin(&start, super::forward::open(Arc::clone(&self.instances), start.instance_id.clone(), port))
         } else {

@@ -18,6 +18,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
 use super::streams::{StreamError, StreamSender, Streams, find_instance, rejection};
+use crate::attachment::ClientRequest;
+use crate::instances::Instances;
 
 /// Maximum number of commands in one session.
 const MAX_COMMANDS: usize = 32;
@@ -74,6 +76,18 @@ impl ExecSessions {
         self.begin(&start, async move {
             let started = timeout(START_TIMEOUT, runtime.exec(instance, request)).await;
             Ok(started.map_err(|_| StreamError::new(format!("the {} runtime does not answer", runtime.kind())))??)
+        })
+    }
+
+    /// Starts a job that waits for its client. Returns an answer only when that fails at once.
+    pub(super) fn attach(&mut self, instances: &Arc<Instances>, start: &ExecStart) -> Option<AgentMessage> {
+        let (instances, instance, terminal) = (Arc::clone(instances), start.instance_id.parse(), start.terminal.map(size));
+        self.begin(start, async move {
+            let (request, session) = ClientRequest::new(terminal);
+            if let Ok(instance) = instance {
+                instances.offer_client(instance, request);
+            }
+            Ok(session)
         })
     }
 

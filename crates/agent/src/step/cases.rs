@@ -69,6 +69,7 @@ pub(crate) fn record(phase: Phase) -> Record {
         process: None,
         obstacle: None,
         interruption: None,
+        attached: false,
     }
 }
 

@@ -64,6 +64,19 @@ pub struct RunState {
     pub queued_volumes: bool,
     /// A queued report contains the end of the process.
     pub queued_end: bool,
+    pub client: Client,
+}
+
+/// The client of an attached job.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Client {
+    /// This run has not seen one.
+    #[default]
+    None,
+    /// The job is prepared, and waits until this time since the boot of the host.
+    Awaited(Span),
+    Present,
+    Lost,
 }
 
 impl RunState {
@@ -174,7 +187,29 @@ impl InstanceFacts<'_> {
             }
             _ => {}
         }
-        assignment.hold.then(|| self.report_prepared(found, true))
+        match self.run_state.client {
+            Client::Awaited(until) => self.time_until(until).map(Step::WaitFor),
+            Client::None if assignment.spec.is_attached() => Some(self.report_prepared(found, true)),
+            _ => assignment.hold.then(|| self.report_prepared(found, true)),
+        }
+    }
+
+    /// The step of an attached job without its client. The error of a command ends a job without another attempt.
+    pub(super) fn without_client(&self, record: &Record) -> Option<Step> {
+        if !record.attached || self.run_state.client == Client::Present {
+            return None;
+        }
+        if record.phase < Phase::Started {
+            let message = "no client has attached to the job: start another one with ring run".to_owned();
+            return Some(self.record_exit(record.clone(), ExitOutcome::CommandError { code: 126, message }, self.now));
+        }
+        Some(match record.interruption {
+            Some(_) => Step::Stop(record.stop_grace),
+            None => Step::Write(
+                Box::new(Record { interruption: Some(Interruption::ClientLost), ..record.clone() }),
+                Durability::Fsync,
+            ),
+        })
     }
 
     /// Reports a prepared instance, and afterwards waits for a new assignment.
@@ -258,6 +293,7 @@ impl InstanceFacts<'_> {
             health: None,
             stop_on_disconnect: assignment.spec.stop_on_disconnect,
             cut_off: false,
+            attached: assignment.spec.is_attached(),
             may_end: assignment.spec.restart_on != RestartOn::Always,
             job: assignment.spec.kind == Kind::Job,
             volumes: AnonymousVolumes::new(),
@@ -306,7 +342,10 @@ impl InstanceFacts<'_> {
             }
             Observed::Exited { outcome, started_at, finished_at } => {
                 record.started_at = started_at.or(record.started_at);
-                record.interruption = record.interruption.or(self.run_state.interruption);
+                // The end of the earlier run of the agent has closed the input.
+                let is_cut = record.attached && self.run_state.client == Client::None;
+                record.interruption =
+                    record.interruption.or(self.run_state.interruption).or(is_cut.then_some(Interruption::ClientLost));
                 self.record_exit(record, outcome.clone(), *finished_at)
             }
             Observed::Absent | Observed::Created => Step::Inspect,

@@ -20,6 +20,7 @@ pub(crate) fn command() -> CheckSpec {
         readiness: true,
         min_healthy_time: Span::ZERO,
         start_period: Span::ZERO,
+        start_interval: None,
     }
 }
 

@@ -37,6 +37,7 @@ fn tcp(port: u16) -> CheckSpec {
         readiness: true,
         min_healthy_time: Span::ZERO,
         start_period: Span::ZERO,
+        start_interval: None,
     }
 }
 

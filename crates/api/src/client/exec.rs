@@ -19,7 +19,8 @@ use super::error::{ClientError, chain};
 use super::send::{AttemptError, Request, check_status, connection_error};
 use super::{Client, build_http, http_builder};
 use crate::errors::ErrorCode;
-use crate::exec::{Frame, FrameError, LONGEST, PROTOCOL};
+use crate::exec::{Frame, FrameError, LONGEST, PROTOCOL, TerminalSize};
+use crate::model::{OneOffJob, RunFrom};
 use crate::query::ExecQuery;
 
 /// Maximum time without a message. The server sends a ping every five seconds.
@@ -105,6 +106,25 @@ impl Client {
     /// [`ClientError`] if no control node can start the command. After [`ClientError::Broken`], the command may have run.
     pub async fn exec(&self, id: DeploymentId, query: &ExecQuery) -> Result<ExecSession, ClientError> {
         self.open_session(&format!("/deployments/{id}/exec?{}", query.encode())).await
+    }
+
+    /// Creates a job with the image and the settings of a version.
+    pub async fn run_from(&self, source: DeploymentId, body: &RunFrom) -> Result<OneOffJob, ClientError> {
+        self.call(Request::new(Method::POST, &format!("/deployments/{source}/run")).json(body)?).await
+    }
+
+    /// Starts a prepared job that was created with `stdin` or `tty`. The job ends with the session. `window` is that of [`ExecQuery`].
+    ///
+    /// # Errors
+    /// [`ErrorCode::InstanceNotRunning`] until the job is prepared.
+    pub async fn attach(
+        &self,
+        job: DeploymentId,
+        terminal: Option<TerminalSize>,
+        window: u32,
+    ) -> Result<ExecSession, ClientError> {
+        let size = terminal.map(|size| format!("&rows={}&columns={}", size.rows, size.columns)).unwrap_or_default();
+        self.open_session(&format!("/deployments/{job}/attach?window={window}{size}")).await
     }
 
     /// Opens a WebSocket of the exec protocol.

@@ -32,6 +32,8 @@ pub struct ApplyOptions {
     pub repeat: Vec<String>,
     /// The names of the files of the manifest, for the history. Earlier servers ignore them.
     pub files: Vec<String>,
+    /// The release keeps the members that the manifest lacks. It needs [`PlanDetails::complete_apply`].
+    pub partial: bool,
 }
 
 impl ApplyOptions {
@@ -43,6 +45,7 @@ impl ApplyOptions {
             ("rerun", flag(self.rerun)),
             ("note", self.note.clone()),
             ("prune", flag(self.prune)),
+            ("partial", flag(self.partial)),
             ("if_release", self.if_release.map(|number| number.to_string())),
         ];
         let lists = [("repeat", &self.repeat), ("file", &self.files)];

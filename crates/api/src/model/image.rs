@@ -82,12 +82,15 @@ pub struct CommitImage {
     /// SHA-256 of the config file.
     #[schema(example = "sha256:44136fa355b3678a1146ad16f7e8649e94fb4fc21fe77e8310c060f61caaff8a")]
     pub digest: String,
+    /// A namespace that has this image. The control nodes copy its blobs. It needs the right to read its deployments.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
 }
 
 impl CommitImage {
-    /// A request with all fields.
+    /// A request for uploaded blobs.
     pub fn new(name: &str, tag: Option<&str>, digest: &str) -> Self {
-        Self { name: name.to_owned(), tag: tag.map(str::to_owned), digest: digest.to_owned() }
+        Self { name: name.to_owned(), tag: tag.map(str::to_owned), digest: digest.to_owned(), from: None }
     }
 }
 

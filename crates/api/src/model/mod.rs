@@ -22,6 +22,7 @@ mod namespace;
 mod network;
 mod node_details;
 mod objects;
+mod one_off;
 mod options;
 mod overview;
 mod plan;
@@ -74,6 +75,7 @@ pub use network::{
 };
 pub use node_details::{NodeData, NodeDetails, NodeProblem, OverviewEvent};
 pub use objects::{Config, Contents, CreateConfig, CreateSecret, KeyRotation, PutConfig, PutSecret, Secret};
+pub use one_off::{OneOffJob, RunFrom};
 pub use options::DeploymentOptions;
 pub use overview::{OverviewRow, OverviewUpdate};
 pub use plan::{

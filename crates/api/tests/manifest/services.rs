@@ -28,6 +28,10 @@ pub(super) const ROWS: &[Row] = &[
     ("Deployment", "security_opt", "security_opt: [no-new-privileges, 'label:type:a']", |d| d.spec.process.security_opt == ["no-new-privileges=true", "label=type:a"]),
     ("Deployment", "anonymous_volumes", "anonymous_volumes: keep", |d| d.spec.keep_anonymous),
     ("Network", "aliases", "network: {aliases: [my_db.local]}", |d| d.spec.aliases == ["my_db.local"]),
+    ("Network", "round_robin", "network: {resolve: stable, round_robin: true}", |d| d.spec.round_robin),
+    ("Health check", "start_interval", "health_checks: [{type: tcp, port: 1, start_period: 1m, start_interval: 2s}]", |d| {
+        d.spec.health_checks[0].start_interval == Some(ring_types::Span::seconds(2))
+    }),
     ("Network", "resolve", "network: {resolve: stable}", |d| d.spec.stable_name),
     ("Placement", "group", "placement: {group: media}", |d| d.spec.node_group.as_ref().unwrap().as_str() == "media"),
     ("Restart", "on", "restart: {on: failure}", |d| d.spec.restart_on == RestartOn::Failure),

@@ -39,7 +39,7 @@ pub(crate) fn run(args: &ConvertArgs) -> Result<Reply, CliError> {
         _ => ComposeFiles::of(paths.iter().map(|path| Input::read(path)).collect::<Result<_, _>>()?),
     };
     let (profiles, env_files, namespace) = (&args.profiles, &args.env_files, args.namespace.as_ref());
-    let project = files.load(&Selection { profiles, env_files, namespace, keep_variables: true })?;
+    let project = files.load(&Selection { profiles, env_files, namespace, services: &[], keep_variables: true })?;
     let manifest = project.manifest.to_yaml().map_err(|error| CliError::Format("YAML", error.to_string()))?;
     Ok(Reply::line(manifest.trim_end()).warn(project.errors.iter().chain(&project.warnings).map(ToString::to_string)))
 }

@@ -90,7 +90,7 @@ async fn push(client: &Client, namespace: &Name, args: Push) -> Result<Reply, Cl
             return push_archive(archive, &selection, target).await.map(Some);
         }
         let engine = Engine::detect().await?;
-        let Some(found) = engine.find(image).await? else { return Ok(None) };
+        let Some(found) = engine.find_for(image, &platforms).await? else { return Ok(None) };
         engine.push(&found, target).await.map(Some)
     };
     let pushed = with_progress(&subject, send).await.map_err(|error| image_error(&subject, error))?.ok_or_else(|| {

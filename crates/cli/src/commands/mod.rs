@@ -20,6 +20,7 @@ pub(crate) mod diff;
 pub(crate) mod doctor;
 mod drain;
 mod drain_volumes;
+mod exec_session;
 mod explain;
 #[cfg(test)]
 pub(crate) mod fixtures;

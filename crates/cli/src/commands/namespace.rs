@@ -1,5 +1,7 @@
 //! `ring namespace`: namespaces, their settings and their audit logs.
 
+mod contents;
+
 use std::io::IsTerminal;
 
 use clap::{Args, Subcommand};
@@ -27,7 +29,7 @@ pub(crate) enum NamespaceCommand {
     /// List namespaces
     #[command(visible_alias = "ls")]
     List(ListArgs),
-    /// Delete an empty namespace
+    /// Delete an empty namespace, or one with its contents
     Delete(Delete),
     /// Show or set the security level, which limits the access of instances to hosts
     Security(Security),
@@ -50,6 +52,12 @@ pub(crate) struct Delete {
     /// Name of the namespace
     #[arg(add = names(NamesOf::Namespaces))]
     name: String,
+    /// Also delete its deployments, configs, secrets, and volumes with their data. Backups and host folders stay
+    #[arg(long)]
+    all: bool,
+    /// Delete the contents without confirmation
+    #[arg(short, long, requires = "all")]
+    yes: bool,
     #[command(flatten)]
     stopping: StopTimeout,
 }
@@ -137,8 +145,16 @@ pub(crate) async fn run(context: &Context, command: NamespaceCommand) -> Result<
         }
         NamespaceCommand::List(args) => show_list(args, async || client.namespaces().await).await,
         NamespaceCommand::Delete(args) => {
+            if args.all && !Box::pin(contents::delete(&client, &args.name, args.yes, &args.stopping)).await? {
+                return Ok(Reply::default().note("nothing was deleted").exit(1));
+            }
             args.stopping.wait(&client, &format!("namespace {}", args.name), &args.name, |_| true).await?;
-            let deleted = client.delete_namespace(&args.name).await;
+            let mut deleted = client.delete_namespace(&args.name).await;
+            if let Err(ClientError::Problem(problem)) = &mut deleted
+                && problem.status == 409
+            {
+                problem.hint = Some(format!("delete it with its contents: ring namespace delete {} --all", args.name));
+            }
             with_suggestion(&client, &args.name, deleted).await?;
             Ok(Reply::line(format!("namespace {} deleted", args.name)))
         }

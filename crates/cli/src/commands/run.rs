@@ -1,106 +1,42 @@
 //! `ring run`: runs a program as a job, with its output and its exit code.
 
+mod args;
 mod attached;
+mod from;
+mod uploads;
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use clap::Args;
-use ring_api::client::{ApplyOptions, Client};
+use ring_api::client::Client;
 use ring_api::query::DeploymentQuery;
 use ring_types::{Name, RuntimeKind};
 use serde_json::{Value, json};
 
-use super::apply::load;
-use super::apply::prepare::{self, Builds};
-use crate::completion::{NamesOf, names};
+pub(crate) use self::args::{Run, parse_variable};
+use self::uploads::with_uploads;
 use crate::context::Context;
 use crate::error::CliError;
-use crate::output::{Reply, print_warning};
-
-/// `ring run`
-#[derive(Debug, Args)]
-pub(crate) struct Run {
-    /// Name of the job [default: the name of the image, with a random end]
-    #[arg(long)]
-    name: Option<Name>,
-    /// Namespace of the job; it is created if it does not exist [default: the namespace of the context]
-    #[arg(short, long, add = names(NamesOf::Namespaces))]
-    namespace: Option<Name>,
-    /// Environment variable; without a value, it gets the value of this environment; can be repeated
-    #[arg(short, long = "env", value_name = "KEY[=VALUE]", value_parser = parse_variable)]
-    environment: Vec<(String, String)>,
-    /// Program that replaces the entrypoint and the command of the image; '' stands for none
-    #[arg(long, value_name = "PROGRAM")]
-    entrypoint: Option<String>,
-    /// Working directory of the program
-    #[arg(short, long, value_name = "DIRECTORY")]
-    workdir: Option<String>,
-    /// Mount of a volume, of an absolute path of the node, or with :ro of a relative path of this machine; can be repeated
-    #[arg(short, long = "volume", value_name = "SOURCE:DESTINATION[:ro]", value_parser = parse_mount)]
-    volumes: Vec<Value>,
-    /// Delete the job and its stored output when it has ended
-    #[arg(long, conflicts_with = "detach")]
-    rm: bool,
-    /// Runtime: docker, podman, cloud-hypervisor or process
-    #[arg(long, default_value_t)]
-    runtime: RuntimeKind,
-    /// Print the name of the job, and do not wait for its end
-    #[arg(short, long)]
-    detach: bool,
-    /// Image; with --runtime process, the program
-    image: String,
-    /// Program and arguments, also after -- [default: the command of the image]
-    #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "COMMAND")]
-    command: Vec<String>,
-}
-
-pub(super) fn parse_variable(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some(("", _)) => Err("expected KEY=VALUE or KEY".to_owned()),
-        Some((key, value)) => Ok((key.to_owned(), value.to_owned())),
-        None => match std::env::var(text) {
-            Ok(value) => Ok((text.to_owned(), value)),
-            Err(_) => Err(format!("the variable is not set in this environment: write {text}=VALUE")),
-        },
-    }
-}
-
-/// A relative path becomes an upload, because a config would outlive the job.
-fn parse_mount(text: &str) -> Result<Value, String> {
-    let is_relative = |source: &str| !source.starts_with(['/', '~']) && (source.starts_with('.') || source.contains('/'));
-    match text.split(':').collect::<Vec<_>>()[..] {
-        [path, destination, "ro"] if is_relative(path) => {
-            Ok(json!({ "type": "volume", "upload": path, "destination": destination, "permission": "ro" }))
-        }
-        [path, ..] if is_relative(path) => {
-            Err("the job cannot write to this machine: write PATH:DESTINATION:ro, or use a named volume".to_owned())
-        }
-        _ => Ok(text.into()),
-    }
-}
+use crate::output::{Reply, print_note, print_warning};
 
 /// The manifest with the long forms of its mounts, after their upload.
 async fn request(client: &Client, args: &Run, namespace: &Name, name: &str) -> Result<Value, CliError> {
     let written = manifest(args, namespace, name);
-    if args.volumes.is_empty() {
-        return Ok(written);
-    }
-    let mut loaded = load::from_options(&written, namespace).map_err(|error| {
-        let error = load::in_file("the options of the job", error);
-        CliError::Failed { message: error.to_string(), details: error.details(), hint: Some("see: ring run --help".to_owned()) }
-    })?;
-    prepare::for_apply(client, &mut loaded, &ApplyOptions::default(), Builds::Run).await?;
-    Ok(loaded.json)
+    if args.volumes.is_empty() { Ok(written) } else { with_uploads(client, &written, namespace).await }
 }
 
 pub(crate) async fn run(context: &Context, args: Run) -> Result<Reply, CliError> {
+    if let Some(source) = &args.from.source {
+        return Box::pin(from::run(&context.client()?, source, &args)).await;
+    }
+    args.from.check_unused()?;
     check_image(&args)?;
     let client = context.client()?;
-    let name = args.name.as_ref().map_or_else(|| default_name(&args.image), ToString::to_string);
+    let name = args.name.as_ref().map_or_else(|| default_name(args.image()), ToString::to_string);
     let namespace = context.namespace(args.namespace.as_ref());
     let full_name = format!("{namespace}/{name}");
     check_unused(&client, &namespace, &name).await?;
+    suggest_source(&client, &args, &namespace).await;
     let reply = client.apply(&request(&client, &args, &namespace, &name).await?, false).await?;
     reply.deployments.iter().flat_map(|applied| &applied.warnings).for_each(|warning| print_warning(warning));
     let Some(applied) = reply.deployments.first() else {
@@ -114,15 +50,38 @@ pub(crate) async fn run(context: &Context, args: Run) -> Result<Reply, CliError>
     attached::run(&client, &(applied.id, full_name), args.runtime, args.rm).await
 }
 
+/// `docker compose run web` means a service. The name keeps its meaning as an image, because scripts rely on that.
+async fn suggest_source(client: &Client, args: &Run, namespace: &Name) {
+    let is_name = |text: &str| Name::new(text).is_ok();
+    let (scope, name) = args.image().split_once('/').map_or((None, args.image()), |(scope, name)| (Some(scope), name));
+    if args.runtime == RuntimeKind::Process || !is_name(name) || !scope.is_none_or(is_name) {
+        return;
+    }
+    let namespaces = scope.into_iter().map(str::to_owned).collect();
+    let query = DeploymentQuery { namespaces, name: Some(name.to_owned()), ..Default::default() };
+    let found = client.deployments(&query).await.unwrap_or_default();
+    let others = found.iter().filter(|one| one.image.split([':', '@']).next() != Some(args.image()));
+    if let Some(one) = others.min_by_key(|one| one.namespace != namespace.as_str()) {
+        let (image, namespace) = (args.image(), &one.namespace);
+        print_note(&format!(
+            "'{image}' is taken as an image; for the deployment, run: ring run --from {namespace}/{name} -- COMMAND"
+        ));
+    }
+}
+
 /// A manifest is not an image. Other tools have a command `run` for both.
 fn check_image(args: &Run) -> Result<(), CliError> {
-    let path = Path::new(&args.image);
+    let path = Path::new(args.image());
     let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
     if args.runtime == RuntimeKind::Process || !matches!(extension, "yaml" | "yml" | "json" | "hcl" | "nomad") {
         return Ok(());
     }
-    let hint = format!("apply a manifest with: ring apply {}", args.image);
-    Err(CliError::Failed { message: format!("'{}' is a file, not an image", args.image), details: Vec::new(), hint: Some(hint) })
+    let hint = format!("apply a manifest with: ring apply {}", args.image());
+    Err(CliError::Failed {
+        message: format!("'{}' is a file, not an image", args.image()),
+        details: Vec::new(),
+        hint: Some(hint),
+    })
 }
 
 /// A new job must not replace an existing deployment.
@@ -156,9 +115,9 @@ fn manifest(args: &Run, namespace: &Name, name: &str) -> Value {
     });
     let mut command = args.command.clone();
     if args.runtime == RuntimeKind::Process {
-        command.insert(0, args.image.clone());
+        command.insert(0, args.image().to_owned());
     } else {
-        job["image"] = args.image.as_str().into();
+        job["image"] = args.image().into();
     }
     if !command.is_empty() {
         job["command"] = command.into();
@@ -168,6 +127,12 @@ fn manifest(args: &Run, namespace: &Name, name: &str) -> Value {
     }
     if let Some(directory) = &args.workdir {
         job["working_dir"] = directory.as_str().into();
+    }
+    if let Some(timeout) = args.timeout {
+        job["timeout"] = json!(timeout);
+    }
+    if let Some(memory) = args.memory {
+        job["resources"] = json!({ "limits": { "memory": memory } });
     }
     if !args.volumes.is_empty() {
         job["volumes"] = args.volumes.clone().into();

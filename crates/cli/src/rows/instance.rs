@@ -85,7 +85,7 @@ fn worker_end(exit: &ExitStatus, cause: Option<StopCause>) -> Cell {
     }
 }
 
-pub(super) fn exit_text(exit: &ExitStatus) -> String {
+pub(crate) fn exit_text(exit: &ExitStatus) -> String {
     match (exit.signal, exit.code) {
         (Some(signal), _) => format!("signal {signal}"),
         (None, Some(code)) => format!("exit {code}"),

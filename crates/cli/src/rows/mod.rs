@@ -22,7 +22,7 @@ pub(crate) use backup::short_backup_id;
 pub(crate) use canary::{canary_step, canary_summary, error_rates};
 pub(crate) use cluster::NodeRow;
 pub(crate) use deployment::{DeploymentView, status_word};
-pub(crate) use instance::InstanceRow;
+pub(crate) use instance::{InstanceRow, exit_text};
 pub(crate) use node_details::NodeView;
 pub(crate) use release::release_title;
 pub(crate) use volume::{VolumeRow, transfer_subject, volume_problems};

@@ -1,17 +1,21 @@
 //! Runs a build.
 
 use std::collections::VecDeque;
+use std::ffi::OsStr;
+use std::fs::File;
 use std::io;
+use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 
+use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe;
 use tokio::process::Command;
 
 use super::build_options::Build;
 use super::inspect::LocalImage;
-use super::program::Engine;
-use crate::error::{Error, Result, reason};
+use super::program::{Builder, Engine};
+use crate::error::{Error, Result, blocking, reason};
 use crate::progress::{Progress, Reporter};
 use crate::section::temporary_error;
 
@@ -24,14 +28,9 @@ impl Engine {
         build.check()?;
         // The id identifies the result, because a parallel build can move the tags.
         let folder = tempfile::tempdir().map_err(|error| temporary_error(&error))?;
-        let (mut command, id_file) = (self.command(), folder.path().join("id"));
-        build.configure(self.builder, &mut command)?;
-        command.arg("--iidfile").arg(&id_file).arg("--").arg(&build.context);
-        let input = build.dockerfile_inline.as_deref().unwrap_or_default();
-        let (status, output) = run(command, input, reporter).await.map_err(|error| self.error(&["build"], reason(&error)))?;
-        if !status.success() {
-            return Err(Error::Build { output: if output.is_empty() { status.to_string() } else { output } });
-        }
+        let id_file = folder.path().join("id");
+        self.run_build(&self.with_layouts(build, folder.path()).await?, &["--iidfile".as_ref(), id_file.as_ref()], reporter)
+            .await?;
         let id = std::fs::read_to_string(id_file).map_err(|_| self.error(&["build"], "it reported no image id".to_owned()))?;
         let lost = || self.error(&["build"], format!("the engine does not have the built image {id}"));
         let image = self.find_built(id.trim(), build).await?.ok_or_else(lost)?;
@@ -42,6 +41,51 @@ impl Engine {
         })
     }
 
+    /// Writes the steps of a finished build to its `cache_to`. It repeats the build from the local cache, because many builders
+    /// cannot export, and would otherwise fail the build itself.
+    pub async fn export_cache(&self, build: &Build, reporter: &Reporter) -> Result<()> {
+        let flags = build.export_flags(self.builder);
+        if flags.is_empty() {
+            return Ok(());
+        }
+        if self.builder == Builder::Classic {
+            return Err(Error::InvalidBuild {
+                field: "cache_to",
+                reason: "needs the buildx plug-in of Docker, or Podman".to_owned(),
+            });
+        }
+        let folder = tempfile::tempdir().map_err(|error| temporary_error(&error))?;
+        let again = Build { no_cache: false, ..self.with_layouts(build, folder.path()).await? };
+        self.run_build(&again, &flags.iter().map(OsStr::new).collect::<Vec<_>>(), reporter).await
+    }
+
+    async fn run_build(&self, build: &Build, arguments: &[&OsStr], reporter: &Reporter) -> Result<()> {
+        let mut command = self.command();
+        build.configure(self.builder, &mut command)?;
+        command.args(arguments).arg("--").arg(&build.context);
+        let input = build.dockerfile_inline.as_deref().unwrap_or_default();
+        let (status, output) = run(command, input, reporter).await.map_err(|error| self.error(&["build"], reason(&error)))?;
+        if status.success() {
+            Ok(())
+        } else {
+            Err(Error::Build { output: if output.is_empty() { status.to_string() } else { output } })
+        }
+    }
+
+    /// With `pull`, BuildKit asks a registry for each image name. So the local contexts become OCI layouts in `folder`.
+    async fn with_layouts(&self, build: &Build, folder: &Path) -> Result<Build> {
+        let mut build = build.clone();
+        if !build.pull || self.builder != Builder::Buildx {
+            return Ok(build);
+        }
+        for (index, (name, tag)) in std::mem::take(&mut build.local_contexts).into_iter().enumerate() {
+            let (archive, layout) = (folder.join(format!("{index}.tar")), folder.join(index.to_string()));
+            self.run(&["save", "--output", &archive.to_string_lossy(), "--", &tag]).await?;
+            build.additional_contexts.insert(name, blocking(move || unpack_layout(&archive, &layout)).await?);
+        }
+        Ok(build)
+    }
+
     async fn find_built(&self, id: &str, build: &Build) -> Result<Option<LocalImage>> {
         match (self.find(id).await?, build.tags.first()) {
             // Some versions of buildx report the digest of the config, which the containerd store cannot look up.
@@ -49,6 +93,17 @@ impl Engine {
             (found, _) => Ok(found),
         }
     }
+}
+
+/// Returns the context for the image of an export.
+fn unpack_layout(archive: &Path, folder: &Path) -> Result<String> {
+    File::open(archive).and_then(|file| tar::Archive::new(file).unpack(folder)).map_err(|error| temporary_error(&error))?;
+    let index: Value = serde_json::from_slice(&std::fs::read(folder.join("index.json")).unwrap_or_default()).unwrap_or_default();
+    let digest = index["manifests"][0]["digest"].as_str().ok_or_else(|| Error::InvalidBuild {
+        field: "pull",
+        reason: "needs Docker 25 or later together with a context `service:`; remove it".to_owned(),
+    })?;
+    Ok(format!("oci-layout://{}@{digest}", folder.display()))
 }
 
 /// Returns the exit status and the last lines. Both outputs use one pipe, so their lines stay in order.

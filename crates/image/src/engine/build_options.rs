@@ -31,7 +31,11 @@ pub struct Build {
     pub no_cache: bool,
     pub pull: bool,
     pub cache_from: Vec<String>,
+    /// See [`super::Engine::export_cache`].
+    pub cache_to: Vec<String>,
     pub additional_contexts: BTreeMap<String, String>,
+    /// Further contexts by name. Each is the tag of an image that only this engine has.
+    pub local_contexts: BTreeMap<String, String>,
     /// `HOST:ADDRESS` or `HOST=ADDRESS`.
     pub extra_hosts: Vec<String>,
     /// In bytes.
@@ -115,7 +119,7 @@ impl Build {
     /// Adds all arguments except the context.
     pub(super) fn configure(&self, builder: Builder, command: &mut Command) -> Result<()> {
         match builder {
-            Builder::Classic if !self.additional_contexts.is_empty() => {
+            Builder::Classic if !self.additional_contexts.is_empty() || !self.local_contexts.is_empty() => {
                 let reason = "needs BuildKit; install the buildx plug-in of Docker, or use Podman".to_owned();
                 return Err(Error::InvalidBuild { field: "additional_contexts", reason });
             }
@@ -148,8 +152,22 @@ impl Build {
         Ok(())
     }
 
+    /// The arguments that export the cache. `inline` has no effect, because it needs a push of the image to a registry.
+    pub(super) fn export_flags(&self, builder: Builder) -> Vec<String> {
+        let caches = self.cache_to.iter().filter(|cache| !cache.contains("type=inline")).filter_map(|cache| match builder {
+            Builder::Buildx | Builder::Classic => Some(cache.as_str()),
+            Builder::Podman => cache_image(cache).map(without_tag),
+        });
+        flag("cache-to", caches).collect()
+    }
+
     fn flags(&self, builder: Builder) -> Vec<String> {
-        let is_podman = builder == Builder::Podman;
+        let pull = match builder {
+            // Unlike `always`, it accepts an image that no registry has.
+            Builder::Podman if !self.local_contexts.is_empty() => "newer",
+            Builder::Podman => "always",
+            Builder::Classic | Builder::Buildx => "true",
+        };
         let file = match self.dockerfile_inline {
             Some(_) => Some("-".to_owned()),
             None => self.local_dockerfile().map(|file| file.display().to_string()).or_else(|| self.dockerfile.clone()),
@@ -168,9 +186,10 @@ impl Build {
             .chain(flag("network", &self.network))
             .chain(flag("platform", &self.platform))
             .chain(flag("no-cache", self.no_cache.then_some("true")))
-            .chain(flag("pull", self.pull.then_some(if is_podman { "always" } else { "true" })))
+            .chain(flag("pull", self.pull.then_some(pull)))
             .chain(flag("cache-from", caches))
             .chain(flag("build-context", self.additional_contexts.iter().map(pair)))
+            .chain(flag("build-context", self.local_contexts.iter().map(|(name, tag)| format!("{name}=docker-image://{tag}"))))
             .chain(flag("add-host", self.extra_hosts.iter().map(|host| host.replacen('=', ":", 1))))
             .chain(flag("shm-size", self.shm_size))
             .chain(flag("ssh", &self.ssh))

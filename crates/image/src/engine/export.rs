@@ -90,12 +90,21 @@ impl Engine {
     }
 
     async fn save(&self, image: &LocalImage, reporter: &Reporter) -> Result<Section> {
-        let arguments = ["save", &image.id];
-        let failed = |error| self.error(&arguments, reason(&error));
+        // Without a platform, the export fails if the store lacks the layers of its own. The option exists since Docker 28.
+        if self.has_containerd_store
+            && let Ok(saved) = self.run_save(&["save", "--platform", &image.platform, &image.id], reporter).await
+        {
+            return Ok(saved);
+        }
+        self.run_save(&["save", &image.id], reporter).await
+    }
+
+    async fn run_save(&self, arguments: &[&str], reporter: &Reporter) -> Result<Section> {
+        let failed = |error| self.error(arguments, reason(&error));
         let mut child = self.command().args(arguments).spawn().map_err(failed)?;
         let copying = copy(child.stdout.take(), reporter);
         let (saved, output) = tokio::try_join!(copying, async { child.wait_with_output().await.map_err(failed) })?;
-        if output.status.success() { Ok(saved) } else { Err(self.error(&arguments, failure(&output))) }
+        if output.status.success() { Ok(saved) } else { Err(self.error(arguments, failure(&output))) }
     }
 }
 

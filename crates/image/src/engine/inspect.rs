@@ -54,7 +54,27 @@ impl Engine {
 
     /// Returns the image with this name or id. It never pulls.
     pub async fn find(&self, reference: &str) -> Result<Option<LocalImage>> {
-        let arguments = ["image", "inspect", "--", reference];
+        self.inspect(reference, None).await
+    }
+
+    /// Like [`Self::find`]. Of an image with several platforms, it selects the first of `platforms` that the engine has.
+    pub async fn find_for(&self, reference: &str, platforms: &[String]) -> Result<Option<LocalImage>> {
+        let Some(found) = self.find(reference).await? else { return Ok(None) };
+        for platform in platforms.iter().take_while(|platform| self.has_containerd_store && **platform != found.platform) {
+            // The command fails without this platform, and before Docker 28.1.
+            if let Ok(Some(variant)) = self.inspect(reference, Some(platform)).await
+                && !variant.layers.is_empty()
+            {
+                // The engine cannot look up the id of a variant.
+                return Ok(Some(LocalImage { platform: variant.platform, size: variant.size, layers: variant.layers, ..found }));
+            }
+        }
+        Ok(Some(found))
+    }
+
+    async fn inspect(&self, reference: &str, platform: Option<&str>) -> Result<Option<LocalImage>> {
+        let selection = platform.into_iter().flat_map(|platform| ["--platform", platform]);
+        let arguments: Vec<_> = ["image", "inspect"].into_iter().chain(selection).chain(["--", reference]).collect();
         let output = match self.run(&arguments).await {
             Err(Error::Engine { reason, .. }) if is_unknown_image(&reason) => return Ok(None),
             other => other?,

@@ -28,6 +28,8 @@ pub struct Engine {
     pub(super) builder: Builder,
     /// The engine is Docker with its classic image store, and shares the loopback interface with this process.
     pub(super) can_push_to_loopback: bool,
+    /// An image in the containerd store can have several platforms, and lack the layers of some.
+    pub(super) has_containerd_store: bool,
 }
 
 impl Engine {
@@ -78,7 +80,13 @@ impl Engine {
         let program = program.to_owned();
         if let Some(architecture) = info["host"]["arch"].as_str() {
             let platform = format!("{}/{architecture}", info["host"]["os"].as_str()?);
-            return Some(Self { program, platform, builder: Builder::Podman, can_push_to_loopback: false });
+            return Some(Self {
+                program,
+                platform,
+                builder: Builder::Podman,
+                can_push_to_loopback: false,
+                has_containerd_store: false,
+            });
         }
         let architecture = match info["Architecture"].as_str()? {
             "" => return None,
@@ -90,12 +98,13 @@ impl Engine {
         let mut plugins = info["ClientInfo"]["Plugins"].as_array().into_iter().flatten();
         let uses_buildx = plugins.any(|plugin| plugin["Name"] == "buildx" && plugin["Err"].is_null())
             && !std::env::var("DOCKER_BUILDKIT").is_ok_and(|value| value == "0" || value == "false");
+        let has_containerd_store = info["DriverStatus"].to_string().contains("io.containerd.snapshotter");
         Some(Self {
             program,
             platform: format!("{}/{architecture}", info["OSType"].as_str()?),
             builder: if uses_buildx { Builder::Buildx } else { Builder::Classic },
-            can_push_to_loopback: is_on_this_host(info)
-                && !info["DriverStatus"].to_string().contains("io.containerd.snapshotter"),
+            can_push_to_loopback: is_on_this_host(info) && !has_containerd_store,
+            has_containerd_store,
         })
     }
 

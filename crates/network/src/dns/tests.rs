@@ -417,3 +417,16 @@ fn peers_are_found_before_they_are_ready() {
     view.endpoints.remove(&starting.parse().unwrap());
     assert_reply(&reply(&view, "2.api").unwrap(), ResponseCode::NoError, &[prepared]);
 }
+
+#[test]
+fn replicas_of_a_compose_service_have_numbers() {
+    let mut view = view();
+    let service = view.services.get_mut(&(name("prod"), name("api"))).unwrap();
+    (service.stable, service.aliases) = (true, vec!["shop-api-1".to_owned()]);
+    add(&mut view, "prod", "client", 0, "10.160.0.40", true);
+    for (name, address) in [("api", VIP), ("shop-api-1", PROD), ("Shop-api-2", REMOTE)] {
+        check(&view, "10.160.0.40", name, NoError, &[address]);
+    }
+    view.services.get_mut(&(name("prod"), name("api"))).unwrap().round_robin = true;
+    check(&view, "10.160.0.40", "api", NoError, &[PROD, REMOTE]);
+}

@@ -52,11 +52,22 @@ impl Entry {
             Client::Namespace(_, source) => self.endpoints.iter().any(|one| one.address == source).then_some(source),
             Client::Host => None,
         };
+        if self.service.round_robin {
+            return self.addresses(Selection::All);
+        }
         if let Some(address) = own.or(self.service.virtual_ip).filter(|_| self.service.stable) {
             return vec![address];
         }
         let ready = self.addresses(Selection::Ready);
         if ready.is_empty() { own.into_iter().collect() } else { ready }
+    }
+
+    /// The answer for the name that Compose gives the container of a slot. A single replica keeps its stable address.
+    fn answer_for_slot(&self, client: Client<'_>, slot: u32) -> Vec<Ipv4Addr> {
+        if slot == 0 && self.endpoints.iter().all(|one| one.slot == 0) {
+            return self.answer(client);
+        }
+        self.endpoints.iter().filter(|one| one.slot == slot && (one.ready || one.wanted)).map(|one| one.address).collect()
     }
 
     fn addresses(&self, selection: Selection) -> Vec<Ipv4Addr> {
@@ -118,6 +129,8 @@ pub(super) struct Zone {
     services: Index,
     /// By `ALIAS.NAMESPACE`.
     aliases: Index,
+    /// The services with the alias `PROJECT-NAME-1`, by `PROJECT-NAME.NAMESPACE`.
+    numbered: HashMap<String, usize>,
     /// By `NAMESPACE_NAME`.
     containers: Index,
     /// By `HOST_NAME.NAMESPACE`, and by the reverse name that Docker gives a container for its neighbours.
@@ -169,7 +182,10 @@ impl Zone {
         self.services.entry(format!("{name}.{namespace}").to_ascii_lowercase()).or_default().push(position);
         self.containers.entry(format!("{namespace}_{name}").to_ascii_lowercase()).or_default().push(position);
         for alias in &service.aliases {
-            self.aliases.entry(format!("{alias}.{namespace}").to_ascii_lowercase()).or_default().push(position);
+            match alias.strip_suffix("-1").filter(|start| service.stable && start.ends_with(&format!("-{name}"))) {
+                Some(start) => drop(self.numbered.insert(format!("{start}.{namespace}").to_ascii_lowercase(), position)),
+                None => self.aliases.entry(format!("{alias}.{namespace}").to_ascii_lowercase()).or_default().push(position),
+            }
         }
         if let Some(address) = service.virtual_ip {
             self.owners.insert(address, (position, None));
@@ -211,9 +227,9 @@ impl Zone {
     fn find(&self, client: Client<'_>, name: &str) -> Option<Vec<Ipv4Addr>> {
         let is_own = |entry: &Entry| entry.belongs_to(client);
         let own = match client {
-            Client::Namespace(own, _) => [&format!("{name}.{own}"), name]
-                .into_iter()
-                .find_map(|name| self.alias(client, name).or_else(|| self.qualified(client, name, &is_own))),
+            Client::Namespace(own, _) => [&format!("{name}.{own}"), name].into_iter().find_map(|name| {
+                self.alias(client, name).or_else(|| self.qualified(client, name, &is_own)).or_else(|| self.slot(client, name))
+            }),
             Client::Host => None,
         };
         own.or_else(|| self.qualified(client, name, &|entry: &Entry| entry.allows(client)))
@@ -229,6 +245,15 @@ impl Zone {
         let entries = Some(own(&self.aliases)).filter(|entries| !entries.is_empty() && own(&self.services).is_empty())?;
         let addresses: BTreeSet<_> = entries.iter().flat_map(|entry| entry.answer(client)).collect();
         Some(addresses.into_iter().collect())
+    }
+
+    /// Looks up `PROJECT-NAME-NUMBER.NAMESPACE`, whose numbers start at 1.
+    fn slot(&self, client: Client<'_>, name: &str) -> Option<Vec<Ipv4Addr>> {
+        let Client::Namespace(own, _) = client else { return None };
+        let (start, number) = strip_domain(name, own.as_str())?.rsplit_once('-')?;
+        let entry = &self.entries[*self.numbered.get(&format!("{start}.{own}").to_ascii_lowercase())?];
+        let slot = number.parse::<u32>().ok()?.checked_sub(1).filter(|_| entry.belongs_to(client))?;
+        Some(entry.answer_for_slot(client, slot)).filter(|addresses| slot == 0 || !addresses.is_empty())
     }
 
     /// Looks up a name that contains its namespace.

@@ -118,6 +118,7 @@ fn a_running_dependency_must_pass_its_readiness_check() {
         readiness: true,
         min_healthy_time: Span::ZERO,
         start_period: Span::ZERO,
+        start_interval: None,
     };
     let db = world.create(Specification { health_checks: vec![gate], ..worker("db", 1) });
     let api = world.create(runs(worker("api", 1), "db"));

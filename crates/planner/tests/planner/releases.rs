@@ -88,6 +88,7 @@ fn manifest(world: &mut World, specs: &[Specification]) -> ApplyRelease {
         secrets: Vec::new(),
         files: Vec::new(),
         watch: Span::ZERO,
+        partial: false,
     }
 }
 

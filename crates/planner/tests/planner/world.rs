@@ -61,6 +61,7 @@ pub(crate) fn check(readiness: bool, on_failure: CheckAction) -> CheckSpec {
         readiness,
         min_healthy_time: Span::seconds(5),
         start_period: Span::seconds(20),
+        start_interval: None,
     }
 }
 

@@ -49,6 +49,7 @@ pub(crate) fn commands() -> Vec<ReleaseCommand> {
         secrets: Vec::new(),
         files: Vec::new(),
         watch: Span::ZERO,
+        partial: false,
     };
     let rollback = RollbackRelease {
         target: target(),

@@ -1,23 +1,36 @@
-//! Examples for interruptions, shutdowns, host names and the capacity of nodes.
+//! Examples for interruptions, shutdowns, host names, one-off jobs and the capacity of nodes.
 
 use std::sync::Arc;
 
 use ring_state::{
-    Action, Command, Deployment, Drain, Instance, InstanceReport, Node, NodeUpdate, PlacementFailure, PlacementNote,
-    RejectedNodes, RejectionReason, Row,
+    Action, ApplyDeployment, Command, Deployment, Drain, Instance, InstanceReport, Node, NodeUpdate, PlacementFailure,
+    PlacementNote, RejectedNodes, RejectionReason, ReleaseCommand, Row,
 };
 use ring_types::network::HostSuffix;
-use ring_types::{InstanceState, Interruption, NodeInfo, Span};
+use ring_types::{InstanceState, Interruption, NodeInfo, OneOff, Span, Specification};
 
-use crate::{AT, DEPLOYMENT, INSTANCE, LATER, NODE, object};
+use crate::{AT, DEPLOYMENT, INSTANCE, LATER, NODE, OLDER, object, release, spec};
 
-pub(crate) fn commands() -> [(&'static str, Command); 3] {
+pub(crate) fn commands() -> [(&'static str, Command); 5] {
     let interruption = Some(Interruption::HostShutdown);
     let report = InstanceReport { interruption, ..InstanceReport::new(INSTANCE, InstanceState::Exited) };
     let update = NodeUpdate { drain: Some(Span::seconds(90)), until_return: true, shutdown: true, ..NodeUpdate::new(NODE) };
     let reasons = [RejectionReason::Kept, RejectionReason::NodeLimit].map(|reason| RejectedNodes { reason, nodes: 1 });
     let failure = Some(PlacementFailure { missing: 1, reasons: reasons.into() });
+    let mut job = spec::plain();
+    job.one_off = Some(Box::new(OneOff { source: "web".parse().unwrap(), stdin: true, tty: true, has_data: true }));
+    let job = ApplyDeployment { source: Some(OLDER), ..ApplyDeployment::new(DEPLOYMENT, Arc::new(job)) };
+    let (namespaces, configs, secrets) = Default::default();
+    let Some(ReleaseCommand::Apply(mut partial)) = release::commands().into_iter().next() else { panic!("no apply") };
+    let mut service = Specification { round_robin: true, health_checks: spec::full().health_checks, ..spec::plain() };
+    service.health_checks[0].start_interval = Some(Span::seconds(2));
+    (partial.partial, partial.deployments) = (true, vec![ApplyDeployment::new(DEPLOYMENT, Arc::new(service))]);
     [
+        (
+            "apply_one_off",
+            Command::Apply { namespaces, configs, secrets, deployments: vec![job], force: false, rollout_deadline: None },
+        ),
+        ("apply_single_services", Command::Release(Box::new(ReleaseCommand::Apply(partial)))),
         ("report_interruption", Command::Report { node: NODE, epoch: None, reports: vec![report] }),
         ("update_node_shutdown", Command::UpdateNode(update)),
         (

@@ -113,5 +113,6 @@ fn check(kind: Probe, on_failure: CheckAction) -> CheckSpec {
         readiness: true,
         min_healthy_time: Span(1),
         start_period: Span(2),
+        start_interval: None,
     }
 }

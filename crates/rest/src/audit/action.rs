@@ -21,6 +21,8 @@ const ACTION_NAMES: &[(Method, &str, &str)] = &[
     (Method::POST, "/deployments/{id}/start", "deployment.start"),
     (Method::GET, "/deployments/{id}/logs", "deployment.logs"),
     (Method::GET, "/deployments/{id}/exec", "deployment.exec"),
+    (Method::GET, "/deployments/{id}/attach", "deployment.attach"),
+    (Method::POST, "/deployments/{id}/run", "deployment.run"),
     (Method::GET, "/deployments/{id}/forward", "deployment.forward"),
     (Method::POST, "/deployments/{id}/rerun-failed", "deployment.rerun_failed"),
     (Method::POST, "/deployments/{id}/promote", "deployment.promote"),

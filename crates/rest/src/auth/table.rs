@@ -129,6 +129,8 @@ pub(crate) const ROUTES: &[(Method, &str, AccessRule)] = &[
     (Method::DELETE, "/deployments/{id}", Permission(Write, Deployments)),
     (Method::GET, "/deployments/{id}/logs", Permission(Read, Deployments)),
     (Method::GET, "/deployments/{id}/exec", Permission(Write, Deployments)),
+    (Method::GET, "/deployments/{id}/attach", Permission(Write, Deployments)),
+    (Method::POST, "/deployments/{id}/run", Permission(Write, Deployments)),
     (Method::GET, "/deployments/{id}/forward", Permission(Write, Deployments)),
     (Method::GET, "/deployments/{id}/events", Permission(Read, Deployments)),
     (Method::GET, "/deployments/{id}/metrics", Permission(Read, Deployments)),

@@ -57,7 +57,14 @@ fn only_free_values_have_no_structure() {
     let bare: BTreeSet<_> = schemas(&document).into_iter().filter(|(_, schema)| is_bare(schema)).map(|(path, _)| path).collect();
     assert_eq!(
         Vec::from_iter(bare),
-        ["FieldChange.from", "FieldChange.to", "ManifestConfig.data", "ReleaseDetails.manifest", "get_openapi"]
+        [
+            "FieldChange.from",
+            "FieldChange.to",
+            "ManifestConfig.data",
+            "ReleaseDetails.manifest",
+            "RunFrom.volumes",
+            "get_openapi"
+        ]
     );
 }
 
@@ -101,7 +108,7 @@ fn every_integer_has_its_real_range() {
     let has_maximum = |name: &str, most: u32| {
         integers.iter().filter(|(path, schema)| path.ends_with(name) && range(schema) == (1, most.into())).count()
     };
-    assert_eq!((has_maximum("?limit", AuditQuery::MOST), has_maximum("?window", WINDOW)), (2, 1));
+    assert_eq!((has_maximum("?limit", AuditQuery::MOST), has_maximum("?window", WINDOW)), (2, 2));
 }
 
 #[test]

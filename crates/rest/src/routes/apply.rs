@@ -73,6 +73,7 @@ struct Flags<'a> {
         ("file" = Option<Vec<String>>, Query, description = "With a release: the names of its files, for its history"),
         ("note" = Option<String>, Query, description = "With a release: a text for its history"),
         ("prune" = Option<bool>, Query, description = "With a release: delete the deployments that left it, after its success"),
+        ("partial" = Option<bool>, Query, description = "With a release: keep the members that the manifest lacks"),
         ("if_release" = Option<u64>, Query, description = "With a release: the required newest number, or 0 for no history"),
         ("idempotency-key" = Option<String>, Header)),
     responses((status = 200, body = ApplyAnswer), (status = 422, body = ring_api::problem::Problem)))]
@@ -259,6 +260,7 @@ fn command(
         author: release.author.clone(),
         note: release.note.clone(),
         prune: release.prune,
+        partial: release.partial,
         files: release.files(state),
         watch: release.watch(state),
         namespaces,
@@ -281,7 +283,7 @@ fn deployments(
             entry.registry_password.as_deref().map(|password| registry_credentials::seal(key, state, &entry.spec, password));
         Ok(ApplyDeployment {
             registry_password: password.transpose()?,
-            volumes: volumes(request, entry),
+            volumes: volumes(request, &entry.spec),
             rerun: rerun && entry.spec.kind == Kind::Job,
             repeat: repeat.contains(&entry.label),
             confirms_retention: confirms_retention && entry.spec.volumes.iter().any(|mount| mount.backup.is_some()),
@@ -292,8 +294,7 @@ fn deployments(
 }
 
 /// Ids for the local volumes of a deployment, in case they do not exist yet.
-fn volumes(request: &RequestContext, entry: &ParsedDeployment) -> BTreeMap<String, VolumeId> {
-    let spec = &entry.spec;
+pub(super) fn volumes(request: &RequestContext, spec: &Specification) -> BTreeMap<String, VolumeId> {
     let local = spec.named_volumes().filter(|(mount, _)| mount.driver == VolumeDriver::Local);
     let id = |name: &Name| VolumeId(request.derive_id(&format!("volume/{}/{name}", spec.namespace)).0);
     local.map(|(_, name)| (name.to_string(), id(&name))).collect()

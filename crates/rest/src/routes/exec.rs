@@ -15,7 +15,7 @@ use ring_api::query::ExecQuery;
 use ring_dispatcher::AgentRequestError;
 use ring_proto::agent::v1::{ExecStart, TerminalSize};
 use ring_state::{AuditObject, Deployment, Instance, State};
-use ring_types::{DeploymentId, InstanceState};
+use ring_types::{DeploymentId, Goal, InstanceState};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -28,6 +28,7 @@ use crate::body::Id;
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
 use crate::state_view::{Query, StateView};
+use crate::view::transfer::node_name;
 pub(super) use relay::ExecRelay;
 
 /// Longest program name in the audit log, in characters.
@@ -37,7 +38,7 @@ const WINDOW: u32 = 32;
 
 /// The routes of this file, grouped by path.
 pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
-    vec![routes!(exec_in_deployment)]
+    vec![routes!(exec_in_deployment), routes!(attach_to_job)]
 }
 
 /// Runs a command in a running instance over a WebSocket.
@@ -72,15 +73,71 @@ async fn exec_in_deployment(
         return Err(ApiError::new(ErrorCode::ObjectState, format!("deployment '{id}' is being deleted")));
     }
     let (instance, others) = choose(&view.state, deployment, query.container.as_deref())?;
+    let target = Target { deployment, instance: &instance, others, node: node_name(&view.state, instance.node) };
+    open(&app, (&caller, &request), target, (&query, false), upgrade).await
+}
+
+/// Starts a job that waits for its client, and relays its input and output over a WebSocket.
+#[utoipa::path(get, path = "/deployments/{id}/attach", tag = "deployments",
+    description = "Starts a job from `POST /deployments/{id}/run` with `stdin` or `tty`, with the protocol of `exec`. The reply is \
+        409 until the job is prepared. The job fails if no client attaches within a minute after that, or if the client disconnects.",
+    params(("id" = String, Path), ("rows" = Option<u16>, Query, minimum = 1, maximum = 65535),
+        ("columns" = Option<u16>, Query, minimum = 1, maximum = 65535),
+        ("window" = Option<u32>, Query, minimum = 1, maximum = 64)),
+    responses((status = 101, body = ring_api::exec::Control, description = "The job has started."),
+        (status = 400, body = ring_api::problem::Problem), (status = 403, body = ring_api::problem::Problem),
+        (status = 404, body = ring_api::problem::Problem), (status = 409, body = ring_api::problem::Problem),
+        (status = 426, body = ring_api::problem::Problem), (status = 503, body = ring_api::problem::Problem)))]
+async fn attach_to_job(
+    Shared(app): Shared<App>,
+    caller: Caller,
+    view: StateView,
+    request: RequestContext,
+    Id(id): Id<DeploymentId>,
+    Query(query): Query,
+    upgrade: std::result::Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
+) -> Result<Response> {
+    // The options of a command, of which the job has decided the others.
+    let ExecQuery { terminal, window, .. } = ExecQuery::parse(&format!("command=job&{query}&tty=true"))?;
+    let job = &find(&view.state, &caller, id)?;
+    let name = format!("{}/{}", job.spec.namespace, job.spec.name);
+    let Some(one_off) = job.spec.one_off.as_deref().filter(|one_off| one_off.is_attached()) else {
+        return Err(ApiError::new(ErrorCode::ObjectState, format!("'{name}' waits for no client; use ring exec or ring logs")));
+    };
+    let (command, terminal) = (job.spec.program().cloned().into_iter().collect(), terminal.filter(|_| one_off.tty));
+    let query = ExecQuery { command, container: None, stdin: one_off.stdin, terminal, window };
+    let waits = |one: &&Arc<Instance>| one.prepared && one.goal == Goal::Run && one.state < InstanceState::Running;
+    let unprepared =
+        || ApiError::new(ErrorCode::InstanceNotRunning, format!("job '{name}' has no instance that waits for a client"));
+    let instance = view.state.instances_of(id).find(waits).ok_or_else(unprepared)?;
+    let target = Target { deployment: job, instance, others: 0, node: node_name(&view.state, instance.node) };
+    open(&app, (&caller, &request), target, (&query, true), upgrade).await
+}
+
+struct Target<'a> {
+    deployment: &'a Deployment,
+    instance: &'a Instance,
+    /// The number of other running instances.
+    others: u32,
+    node: String,
+}
+
+async fn open(
+    app: &App,
+    (caller, request): (&Caller, &RequestContext),
+    Target { deployment, instance, others, node }: Target<'_>,
+    (query, attach): (&ExecQuery, bool),
+    upgrade: std::result::Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
+) -> Result<Response> {
     let upgrade = match upgrade {
         Ok(upgrade) => upgrade.protocols([PROTOCOL]).max_message_size(LONGEST).max_frame_size(LONGEST),
         Err(rejection) => return Ok(not_a_websocket(&rejection)),
     };
-    let authorization = StreamAuthorization::new(&app, &caller, Verb::Write)?.with_deployment(id);
-    let node = view.state.node(instance.node).map_or_else(|| instance.node.to_string(), |node| node.name.to_string());
-    let object = audit_object(deployment, &instance, &query);
+    let authorization = StreamAuthorization::new(app, caller, Verb::Write)?.with_deployment(deployment.id);
+    let object = audit_object(deployment, instance, query);
     app.record_audit(audit::allowed_record(&request.1, Some(&deployment.spec.namespace), Some(object))).await?;
-    let running = app.execs.run(instance.node, start(&instance, &query)).await.map_err(|error| refused(&node, error))?;
+    let start = ExecStart { attach, ..start(instance, query) };
+    let running = app.execs.run(instance.node, start).await.map_err(|error| refused(&node, error))?;
     let started = Started { instance: instance.id, node, others, input_window: running.input_window };
     let relay = ExecRelay {
         running,

@@ -32,6 +32,7 @@ mod namespaced;
 mod namespaces;
 mod network;
 mod nodes;
+mod one_off;
 mod overview;
 mod rebalance;
 mod releases;
@@ -101,6 +102,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         releases::routes(),
         resource_list::routes(),
         restart_rollback::routes(),
+        one_off::routes(),
         scale::routes(),
         schedules::routes(),
         session::routes(),

@@ -14,6 +14,7 @@ use futures::{Stream, StreamExt, stream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
+use super::input::Subject;
 use crate::client::Client;
 
 /// Bytes that wait for the reader while the command runs. Further output blocks the command.
@@ -29,10 +30,10 @@ type Message = Result<LogOutput, Error>;
 pub(super) type Output = Pin<Box<dyn Stream<Item = Message> + Send>>;
 
 /// The connection of `output` stays open until `may_disconnect` completes.
-pub(super) fn start(client: Arc<Client>, exec: String, mut output: Output, may_disconnect: oneshot::Receiver<()>) -> Output {
+pub(super) fn start(client: Arc<Client>, subject: Subject, mut output: Output, may_disconnect: oneshot::Receiver<()>) -> Output {
     let (sender, mut receiver) = mpsc::channel(1);
     tokio::spawn(async move {
-        let checks = stream::repeat(()).then(|()| may_have_exited(&client, &exec));
+        let checks = stream::repeat(()).then(|()| may_have_exited(&client, &subject));
         forward(&mut output, checks, sender).await;
         // The sender is only dropped.
         let _ = may_disconnect.await;
@@ -40,11 +41,10 @@ pub(super) fn start(client: Arc<Client>, exec: String, mut output: Output, may_d
     Box::pin(stream::poll_fn(move |context| receiver.poll_recv(context)))
 }
 
-async fn may_have_exited(client: &Client, exec: &str) -> bool {
+async fn may_have_exited(client: &Client, subject: &Subject) -> bool {
     sleep(CHECK_TIME).await;
     // Docker can hold the lock of the command during the two seconds, so no answer is a sign too.
-    let answer = timeout(CHECK_TIME, client.request(|docker| async move { docker.inspect_exec(exec).await })).await;
-    !matches!(answer, Ok(Ok(Ok(inspected))) if inspected.running == Some(true))
+    timeout(CHECK_TIME, subject.is_running(client)).await != Ok(true)
 }
 
 async fn forward(output: &mut Output, checks: impl Stream<Item = bool>, to: mpsc::Sender<Message>) {

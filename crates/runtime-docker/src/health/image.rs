@@ -1,4 +1,4 @@
-//! The health check of an image. A label of the container keeps it, because the engine's own check is disabled.
+//! The health check of an image. A label of the container keeps it, because the engine's own check can be disabled.
 
 use bollard::errors::Error;
 use bollard::models::{ContainerCreateBody, ContainerInspectResponse};

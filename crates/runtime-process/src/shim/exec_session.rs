@@ -15,13 +15,13 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::timeout;
 
 use super::execute::{command, enter_working_dir, exit_code, spawn_inside};
-use super::terminal::{self, CommandInput, Terminal};
 use super::{ignore_signals, lead_session, orphans, wait_for};
 use crate::cgroup::Cgroup;
 use crate::exec::ExecOrder;
 use crate::exec::frame::{self, Frame};
 use crate::layout::InstanceDir;
 use crate::mounts;
+use crate::terminal::{self, CommandInput, Terminal};
 
 /// Exit code when the command could not run. The reason is on standard error.
 const NOT_RUN: u8 = 126;

@@ -9,9 +9,12 @@ use std::process::{Child, Command, Stdio};
 use ring_runtime::priority::{Priority, set_oom_score};
 use ring_types::{ExitOutcome, StartFailure, without_error_number};
 use rustix::io::Errno;
+use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::termios::tcsetpgrp;
 
 use crate::cgroup::Cgroup;
 use crate::env::{StartOrder, with_defaults};
+use crate::layout::InstanceDir;
 use crate::record::Record;
 
 /// Result of the execution.
@@ -37,14 +40,29 @@ pub(super) fn enter_working_dir(record: &Record, work: &Path) -> io::Result<()> 
 }
 
 /// Executes the program with the user and the control group of the instance, in its own process group.
-pub(super) fn execute(order: &StartOrder, work: &Path, cgroup: Option<&Cgroup>) -> ExecuteResult {
-    let Some(mut command) = command(&order.record.command, &order.environment, &order.record, work) else {
+pub(super) fn execute(order: &StartOrder, dir: &InstanceDir, cgroup: Option<&Cgroup>) -> ExecuteResult {
+    let Some(mut command) = command(&order.record.command, &order.environment, &order.record, &dir.work()) else {
         return failed(not_started(StartFailure::Create, "the command is empty"), "the command is empty".to_owned());
     };
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
     let program = order.record.command[0].as_str();
+    let terminal = match crate::attach::redirect(&mut command, dir, &order.record) {
+        Ok(terminal) => terminal,
+        Err(error) => {
+            let message = format!("cannot connect the job to its client: {error}");
+            return failed(not_started(StartFailure::Other, &message), message);
+        }
+    };
     match spawn_inside(&mut command, cgroup, order.record.priority) {
-        Ok(child) => ExecuteResult::Running(Box::new(child)),
+        Ok(child) => {
+            if let Some(terminal) = terminal {
+                // The terminal has stopped a program that used it before its group was in the foreground. Both calls fail only if
+                // the program has exited.
+                let group = Pid::from_child(&child);
+                let _ = tcsetpgrp(terminal, group).and_then(|()| kill_process_group(group, Signal::CONT));
+            }
+            ExecuteResult::Running(Box::new(child))
+        }
         Err(error) => execute_error(program, &error),
     }
 }

@@ -33,6 +33,7 @@ impl Tx<'_> {
         if spec.every_node {
             return Err(reason!(ScaleEveryNode, deployment));
         }
+        self.check_data_is_free(&spec)?;
         self.confirm_replicas(&current);
         let scaled = Specification { replicas, ..Specification::clone(&spec) };
         Ok(Reply::Deployments(vec![self.amend(&current, &scaled)]))
@@ -106,6 +107,7 @@ impl Tx<'_> {
         self.clear_ended(current.id, |i| i.finishes_slot(&current.spec) != i.finishes_slot(&spec));
         let has_effect = has_data
             || (spec.restart_on, spec.keep_anonymous) != (current.spec.restart_on, current.spec.keep_anonymous)
+            || (spec.round_robin, &spec.health_checks) != (current.spec.round_robin, &current.spec.health_checks)
             || spec.has_host_address() != current.spec.has_host_address()
             || (spec.restart, spec.update, &spec.volumes) != (current.spec.restart, current.spec.update, &current.spec.volumes);
         self.replace_spec(current, spec);
@@ -193,12 +195,13 @@ pub(super) fn equal_apart_from_policies(old: &Specification, new: &Specification
     Specification { replicas: new.replicas, restart: if restart { new.restart } else { old.restart }, ..amended } == *new
 }
 
-/// `spec` with the policies of `requested` for restarts, updates and data. They concern only the planner, so no instance restarts.
+/// `spec` with the policies of `requested` for restarts, updates and data. They concern no running process, so no instance restarts.
 fn with_policies(spec: &Specification, requested: &Specification) -> Specification {
     let mut amended = Specification {
         restart: requested.restart,
         restart_on: requested.restart_on,
         keep_anonymous: requested.keep_anonymous,
+        round_robin: requested.round_robin,
         update: requested.update,
         reschedule_with_data: requested.reschedule_with_data,
         ..spec.clone()
@@ -206,6 +209,9 @@ fn with_policies(spec: &Specification, requested: &Specification) -> Specificati
     for (mount, requested) in amended.volumes.iter_mut().zip(&requested.volumes) {
         mount.shared = requested.shared;
         mount.backup.clone_from(&requested.backup);
+    }
+    for (check, requested) in amended.health_checks.iter_mut().zip(&requested.health_checks) {
+        check.start_interval = requested.start_interval;
     }
     amended
 }

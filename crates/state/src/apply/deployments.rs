@@ -112,6 +112,8 @@ impl Tx<'_> {
             if self.state.deployment(one.id).is_some() {
                 return Err(reason!(IdTaken, kind = Table::Deployment.object_name(), id = one.id));
             }
+            self.check_source(one)?;
+            self.check_data_is_free(&one.spec)?;
         }
         let cycle = dependency_cycle(self.state, requests.iter().map(|one| &*one.spec));
         if !cycle.is_empty() {
@@ -141,6 +143,9 @@ impl Tx<'_> {
             if let Some((failed, new)) = failed.zip(self.state.deployment(request.id).cloned()) {
                 let volumes = self.inherited_volumes(&failed, request);
                 self.edit_deployment(&new, |d| (d.volume_origin, d.anonymous_volumes) = volumes);
+            }
+            if let Some(source) = request.source {
+                self.copy_contents(source, request.id);
             }
             return DeploymentOutcome { id: request.id, outcome: DeploymentChange::Created };
         };

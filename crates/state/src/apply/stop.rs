@@ -35,6 +35,7 @@ impl Tx<'_> {
         (slot, missing, intact): (Option<u32>, &[VolumeId], &[VolumeId]),
     ) -> CommandResult {
         let current = self.current_version(id)?;
+        self.check_data_is_free(&current.spec)?;
         let was_held = self.release_from_drill(&current);
         if empty {
             self.start_empty(&current, EmptyStart { slot, missing, intact })?;

@@ -49,7 +49,8 @@ impl Tx<'_> {
         };
         let (changed, error) = (new_event(HookKind::StatusChanged), new_event(HookKind::Error));
         self.emit(changed);
-        if is_error(after.status) {
+        // The user of a console has seen its result.
+        if is_error(after.status) && !after.spec.is_attached() {
             self.emit(error);
         }
     }

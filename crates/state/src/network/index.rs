@@ -70,9 +70,10 @@ impl State {
         let host_name = current.and_then(|current| current.spec.process.hostname.clone());
         aliases.extend(host_name.filter(|host_name| !aliases.contains(host_name)));
         let stable = current.is_some_and(|current| current.spec.stable_name);
+        let round_robin = current.is_some_and(|current| current.spec.round_robin);
         let (index, key) = (&mut self.network, NetworkKey::Service(namespace.clone(), name.clone()));
         let exists = virtual_ip.is_some() || !allow_from.is_empty() || !aliases.is_empty();
-        let new = exists.then_some(Service { namespace, name, virtual_ip, allow_from, aliases, stable });
+        let new = exists.then_some(Service { namespace, name, virtual_ip, allow_from, aliases, stable, round_robin });
         if let Some(NetworkEntry::Service(old)) = index.entries.get(&key).map(|old| &**old) {
             if new.as_ref() == Some(old) {
                 return;

@@ -374,6 +374,12 @@ reasons! {
     1146 CopyHasFormerName { volume, former } Invalid
         "the data of volume '{volume}' is stored under its former name; copy it with `ring volume export` and `ring volume import`, \
          or select it with `ring volume adopt {former}`";
+    1150 SourceRuns { deployment } Conflict
+        "'{deployment}' can still write to its data; run `ring stop {deployment}` first, or omit --with-data";
+    1151 DataIsLent { deployment, job } Conflict
+        "job '{job}' writes to the data of '{deployment}'; wait for its end, or run `ring stop {job}`";
+    1152 SharedWithOmitted { kind, name, service } Conflict
+        "{kind} '{name}' changes, but a release has only one version of it, and '{service}' uses it too; add {service} to the command";
 
     1200 ImageMissing { namespace, image } NotFound
         "namespace '{namespace}' has no image '{image}'; see `ring image list -n {namespace}`";

@@ -270,6 +270,7 @@ pub(crate) fn readiness_check() -> CheckSpec {
         readiness: true,
         min_healthy_time: Span(1000),
         start_period: Span::ZERO,
+        start_interval: None,
     }
 }
 

@@ -215,6 +215,7 @@ impl Sim {
             secrets: Vec::new(),
             files: Vec::new(),
             watch: Span::ZERO,
+            partial: false,
         }))
     }
 

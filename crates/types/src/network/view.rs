@@ -51,12 +51,15 @@ pub struct Service {
     /// The names answer with the virtual IP, which uses the wanted endpoints while none is ready.
     #[serde(default)]
     pub stable: bool,
+    /// Stable names answer with the wanted endpoints instead.
+    #[serde(default)]
+    pub round_robin: bool,
 }
 
 impl Service {
     /// A service without a virtual IP and without options.
     pub fn new(namespace: Name, name: Name) -> Self {
-        Self { namespace, name, virtual_ip: None, allow_from: Vec::new(), aliases: Vec::new(), stable: false }
+        Self { namespace, name, virtual_ip: None, allow_from: Vec::new(), aliases: Vec::new(), stable: false, round_robin: false }
     }
 
     /// Whether instances of `client` may connect.

@@ -40,6 +40,7 @@ fn http(url: &str) -> CheckSpec {
         readiness: false,
         min_healthy_time: Span::ZERO,
         start_period: Span::ZERO,
+        start_interval: None,
     }
 }
 

@@ -16,6 +16,7 @@ fn spec(readiness: bool) -> CheckSpec {
         readiness,
         min_healthy_time: Span::seconds(10),
         start_period: Span::ZERO,
+        start_interval: None,
     }
 }
 
@@ -326,4 +327,23 @@ fn without_a_readiness_check_the_port_of_a_route_has_to_stay_open_for_the_window
         [(1_000, true), (5_000, false), (6_000, true), (16_000, true)].map(|(at, open)| probe(&mut checks, at, open).ready);
     assert_eq!(ready, [true, false, true, true]);
     assert!(probe(&mut checks, 17_000, false).ready);
+}
+
+#[test]
+fn both_forms_of_a_compose_check_have_its_timing() {
+    let forms = [Probe::Exec { command: vec!["true".into()] }, Probe::Command { command: "true".into() }];
+    for kind in forms {
+        let (interval, on_failure) = (Span::seconds(30), CheckAction::Alert);
+        let plain = CheckSpec { kind, interval, on_failure, min_healthy_time: Span::ZERO, ..spec(true) };
+        assert_eq!(Checks::new(std::slice::from_ref(&plain), Span::ZERO, None).next_wakeup(), Some(interval));
+        for (start_interval, delay) in [(None, 5_000), (Some(Span(2_000)), 2_000)] {
+            let check = CheckSpec { start_period: Span::seconds(60), start_interval, ..plain.clone() };
+            let mut checks = Checks::new(&[check], Span::ZERO, None);
+            assert_eq!(checks.next_wakeup(), Some(Span(delay)));
+            assert!(!probe(&mut checks, delay, false).ready);
+            assert_eq!(checks.next_wakeup(), Some(Span(2 * delay)));
+            assert!(probe(&mut checks, 2 * delay, true).ready);
+            assert_eq!(checks.next_wakeup(), Some(Span(2 * delay + interval.0)), "a success ends the start period");
+        }
+    }
 }

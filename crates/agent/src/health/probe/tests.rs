@@ -36,6 +36,7 @@ fn check(kind: Probe) -> CheckSpec {
         readiness: false,
         min_healthy_time: Span::ZERO,
         start_period: Span::ZERO,
+        start_interval: None,
     }
 }
 

@@ -37,6 +37,7 @@ pub fn load(project: &Project<'_>, options: &Options) -> Result<Loaded, Manifest
         external_secrets: needs.secrets.into_iter().collect(),
         external_configs: needs.configs.into_iter().collect(),
         nested_volumes: needs.nested.into_iter().collect(),
+        grouped_for_ports: needs.grouped_for_ports,
         origins,
     })
 }

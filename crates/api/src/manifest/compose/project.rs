@@ -78,6 +78,8 @@ pub struct Options {
     /// The manifest refers to variables and env files, so that it can be stored. Otherwise its values are final, and the caller
     /// must not replace variables in it.
     pub keep_variables: bool,
+    /// The manifest has only these services and their dependencies, and their profiles are active. Empty selects all services.
+    pub services: Vec<String>,
 }
 
 /// A Compose project as a manifest.
@@ -112,6 +114,8 @@ pub struct Loaded {
     pub external_configs: Vec<String>,
     /// The volumes whose local paths contain each other.
     pub nested_volumes: Vec<NestedVolume>,
+    /// The services that are in the placement group only because of their ports on the loopback address.
+    pub grouped_for_ports: Vec<String>,
     /// The places in the Compose files, by the path in the manifest.
     pub(super) origins: BTreeMap<String, Finding>,
 }

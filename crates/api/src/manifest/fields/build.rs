@@ -26,6 +26,7 @@ pub struct BuildFields {
     pub no_cache: bool,
     pub pull: bool,
     pub cache_from: Vec<String>,
+    pub cache_to: Vec<String>,
     pub additional_contexts: BTreeMap<String, String>,
     pub extra_hosts: BTreeMap<String, String>,
     pub shm_size: Option<Memory>,
@@ -38,7 +39,7 @@ const PAIRS: Shape = Either(&[map("name", &[TEXT_OR_EMPTY]), list(&[ASSIGNMENT])
 table! {
     input BUILD: BuildFields = BuildFields {
         context, dockerfile, dockerfile_inline, args, target, labels, network, platform, no_cache, pull, cache_from,
-        additional_contexts, extra_hosts, shm_size, ssh, secrets,
+        cache_to, additional_contexts, extra_hosts, shm_size, ssh, secrets,
     },
     "Build",
     "The short form is the value of `context`. `ring apply` builds with the local Docker or Podman, and stores the image in the \
@@ -54,6 +55,7 @@ table! {
     "no_cache": Boolean, "`false`", "Repeats all steps, so each apply can update the deployment.", no_cache;
     "pull": Boolean, "`false`", "Pulls newer base images.", pull;
     "cache_from": list(&[TEXT]), "none", "Images with cached steps.", cache_from;
+    "cache_to": list(&[TEXT]), "none", "Caches that get the steps after the build. A failed export is a warning.", cache_to;
     "additional_contexts": PAIRS, "none",
         "Folders or URLs by name. `service:NAME` is the image that another deployment of this file builds.",
         additional_contexts, read container::assignments;

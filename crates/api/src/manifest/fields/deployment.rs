@@ -66,8 +66,13 @@ pub(crate) fn read_deployment(
     spec.on_node_loss = read.on_node_loss.unwrap_or(spec.on_node_loss);
     spec.reschedule_with_data = spec.kind == Kind::Worker && read.on_node_loss == Some(OnNodeLoss::Reschedule);
     spec.config = read.config.config;
-    NetworkFields { mode: spec.network, allow_from: spec.allow_from, aliases: spec.aliases, stable_name: spec.stable_name } =
-        read.network;
+    NetworkFields {
+        mode: spec.network,
+        allow_from: spec.allow_from,
+        aliases: spec.aliases,
+        stable_name: spec.stable_name,
+        round_robin: spec.round_robin,
+    } = read.network;
     // The rules of a schedule limit the length of the name.
     if let Some(name) = name.as_ref().filter(|_| spec.schedule.is_some()) {
         spec.name.clone_from(name);

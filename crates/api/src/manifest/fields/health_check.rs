@@ -22,7 +22,9 @@ pub(crate) struct CheckFields {
 table! {
     HEALTH_CHECK: CheckFields = CheckFields {
         kind, port, url, command,
-        check: CheckSpec { kind: _, interval, timeout, threshold, on_failure, readiness, min_healthy_time, start_period },
+        check: CheckSpec {
+            kind: _, interval, timeout, threshold, on_failure, readiness, min_healthy_time, start_period, start_interval,
+        },
     },
     "Health check",
     "Each type has its own field: `port`, `url` or `command`. The other two are not allowed. The type `image` uses \
@@ -42,6 +44,9 @@ table! {
     "readiness": Boolean, "`false`", "The check decides about the readiness of the instance. Not for jobs.", readiness;
     "min_healthy_time": DURATION, "`10s`", "Time for which the check has to pass before the instance is ready.", min_healthy_time;
     "start_period": DURATION, "`0s`", "Failures within this time after the start do not count.", start_period;
+    "start_interval": DURATION, "none",
+        "Time between probes within `start_period`, until one passes. It selects the [timing of Compose](compose.md#health-checks).",
+        start_interval, since StartInterval;
 }
 
 fn is_of_image(check: &Json) -> bool {
@@ -135,6 +140,7 @@ impl FromNode for CheckSpec {
             readiness: false,
             min_healthy_time: Span::seconds(10),
             start_period: Span::ZERO,
+            start_interval: None,
         };
         let is_of_image = node.get("type").is_some_and(|kind| matches!(&kind.value, Value::Text(word) if word == "image"));
         let check = if is_of_image { Self { interval: Span::ZERO, timeout: Span::ZERO, threshold: 0, ..check } } else { check };

@@ -4,9 +4,9 @@ use ring_types::spec_limits::{MAX_ALIASES, MAX_ALLOW_FROM};
 use ring_types::{NetworkMode, Port, Protocol};
 
 use crate::manifest::syntax::Node;
-use crate::manifest::table::Shape::Words;
+use crate::manifest::table::Shape::{Boolean, Words};
 use crate::manifest::table::shape::{IP_ADDRESS, PORT_NUMBER, TEXT, list};
-use crate::manifest::table::{FieldPath, FromNode, REQUIRED, Reader, switch, table};
+use crate::manifest::table::{FieldPath, FromNode, REQUIRED, Reader, switch, table, unless_default};
 
 table! {
     PORT: Port = Port { published, target, host_ip, protocol },
@@ -36,12 +36,13 @@ pub(crate) struct NetworkFields {
     pub(super) allow_from: Vec<String>,
     pub(super) aliases: Vec<String>,
     pub(super) stable_name: bool,
+    pub(super) round_robin: bool,
 }
 
 switch!(resolve: "ready", "stable");
 
 table! {
-    NETWORK: NetworkFields = NetworkFields { mode, allow_from, aliases, stable_name }, "Network", "";
+    NETWORK: NetworkFields = NetworkFields { mode, allow_from, aliases, stable_name, round_robin }, "Network", "";
     "mode": Words(NetworkMode::WORDS), "`bridge`",
         "`host` uses the network of the node. It allows no `ports` and only one replica, or `replicas: all`.", mode;
     "allow_from": list(&[TEXT.such_as(&["shop", "*"])]).at_most(MAX_ALLOW_FROM), "none",
@@ -52,6 +53,8 @@ table! {
     "resolve": resolve::SHAPE, "`ready`",
         "The names answer with the ready instances, or with a [stable address](../how-to/networking.md#stable-names).",
         stable_name, read resolve::read, write resolve::write, since StableNames;
+    "round_robin": Boolean, "`false`", "A stable name answers with the addresses of all instances, ready or not.",
+        round_robin, write unless_default, since RoundRobin;
 }
 
 impl FromNode for NetworkFields {

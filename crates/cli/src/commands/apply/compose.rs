@@ -22,6 +22,8 @@ pub(crate) struct Selection<'a> {
     pub(crate) profiles: &'a [String],
     pub(crate) env_files: &'a [PathBuf],
     pub(crate) namespace: Option<&'a Name>,
+    /// Empty selects all.
+    pub(crate) services: &'a [String],
     /// The result refers to variables instead of containing their values.
     pub(crate) keep_variables: bool,
 }
@@ -45,10 +47,15 @@ impl ComposeFiles {
         }
         options.environment = Variables::from_environment();
         (options.namespace, options.keep_variables) = (selection.namespace.cloned(), selection.keep_variables);
+        options.services = selection.services.to_vec();
         let read = |path: &str| read_regular(&self.folder.join(path));
         let project = Project { folder: &self.folder, profiles: selection.profiles, read: &read };
         compose::load(&project, &options).map_err(|error| {
-            CliError::failed(error.to_string(), "ring needs a Compose file here; check it with: docker compose -f FILE config")
+            let hint = match selection.services {
+                [] => "ring needs a Compose file here; check it with: docker compose -f FILE config",
+                _ => "list the services with: docker compose config --services",
+            };
+            CliError::failed(error.to_string(), hint)
         })
     }
 }

@@ -21,7 +21,8 @@ const DEFAULT_MANIFEST: &str = "ring.yaml";
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct ManifestArgs {
     /// Manifests or Compose files, or directories with them; '-' reads standard input. All of them are one request [default of apply
-    /// and diff: the Compose file or ring.yaml in the current directory]
+    /// and diff: the Compose file or ring.yaml in the current directory]. For apply and diff, the name of a service selects it with
+    /// its dependencies
     #[arg(value_name = "FILE")]
     pub(crate) paths: Vec<PathBuf>,
     /// File or directory, like FILE; can be repeated
@@ -39,6 +40,9 @@ pub(crate) struct ManifestArgs {
     /// Namespace of the objects that name none [default: the name of a Compose project, else the namespace of the context]
     #[arg(short, long, value_name = "NAMESPACE", add = names(NamesOf::Namespaces))]
     pub(super) namespace: Option<Name>,
+    /// See [`Self::with_services`].
+    #[arg(skip)]
+    pub(super) services: Vec<String>,
 }
 
 pub(crate) enum Inputs {
@@ -49,6 +53,20 @@ pub(crate) enum Inputs {
 impl ManifestArgs {
     pub(crate) fn names_no_file(&self) -> bool {
         self.paths.is_empty() && self.files.is_empty()
+    }
+
+    /// Takes the words that are no source of deployments for the services of a project, if the other words name one. A service
+    /// often has a folder of its name with its code.
+    pub(super) fn with_services(&self) -> Self {
+        let is_word = |path: &PathBuf| {
+            let has_extension = path.extension().is_some_and(|own| EXTENSIONS.iter().any(|known| own == *known));
+            path.to_str().is_some_and(|word| Name::new(word).is_ok()) && !has_extension && !is_source(path)
+        };
+        let (words, paths): (Vec<_>, Vec<_>) = self.paths.iter().cloned().partition(is_word);
+        let selected = Self { paths, services: words.iter().map(|word| word.display().to_string()).collect(), ..self.clone() };
+        let is_file = |path: &PathBuf| path.is_file() && super::input::read_text(path).is_ok_and(|text| is_compose(&text));
+        let is_project = || selected.project_folder().is_some() || selected.files.iter().chain(&selected.paths).any(is_file);
+        if !words.is_empty() && is_project() { selected } else { self.clone() }
     }
 
     /// Reads the files. Their content decides whether they are a Compose project.
@@ -64,9 +82,7 @@ impl ManifestArgs {
             }
             return Ok(Inputs::Manifests(files));
         };
-        let is_manifest =
-            |tree: Node| ["deployments", "namespaces", "image", "runtime"].iter().any(|key| tree.get(key).is_some());
-        if let Some(other) = files.iter().find(|file| Node::from_yaml(&file.text).is_ok_and(is_manifest)) {
+        if let Some(other) = files.iter().find(|file| is_manifest(&file.text)) {
             let message = format!("{} is a Compose file, and {} is a manifest", project.name, other.name);
             return Err(CliError::failed(message, "use one command for each, or write the fields of ring in x-ring"));
         }
@@ -88,9 +104,15 @@ impl ManifestArgs {
 
     fn read_project(&self, files: ComposeFiles) -> Result<Inputs, CliError> {
         let (profiles, env_files, namespace) = (&self.profiles, &self.env_files, self.namespace.as_ref());
-        let loaded = files.load(&Selection { profiles, env_files, namespace, keep_variables: false })?;
+        let loaded =
+            files.load(&Selection { profiles, env_files, namespace, services: &self.services, keep_variables: false })?;
         let has_implicit_namespace = loaded.named_by_folder && namespace.is_none();
-        Ok(Inputs::Compose(ComposeProject { loaded, folder: files.folder, has_implicit_namespace }))
+        Ok(Inputs::Compose(ComposeProject {
+            loaded,
+            folder: files.folder,
+            has_implicit_namespace,
+            is_partial: !self.services.is_empty(),
+        }))
     }
 
     /// All files, with the manifests of directories in alphabetical order.
@@ -110,6 +132,19 @@ impl ManifestArgs {
         }
         Ok(found)
     }
+}
+
+fn is_manifest(text: &str) -> bool {
+    Node::from_yaml(text)
+        .is_ok_and(|tree| ["deployments", "namespaces", "image", "runtime"].iter().any(|key| tree.get(key).is_some()))
+}
+
+/// A file, or a folder with a project or a manifest.
+fn is_source(path: &Path) -> bool {
+    let has_objects = |text: String| is_manifest(&text) || Node::from_yaml(&text).is_ok_and(|tree| tree.get("configs").is_some());
+    let has_manifest =
+        || manifests_in(path).unwrap_or_default().iter().any(|file| super::input::read_text(file).is_ok_and(has_objects));
+    if path.is_dir() { compose::has_project(path) || has_manifest() } else { path.exists() }
 }
 
 /// A folder with a project and its converted manifest does not show which of them is current.

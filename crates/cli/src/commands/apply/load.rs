@@ -47,7 +47,7 @@ pub(crate) fn load(
     missing: MissingVariables,
     needs: Needs,
 ) -> Result<LoadedManifest, CliError> {
-    let (paths, loaded) = match args.read()? {
+    let (paths, loaded) = match args.with_services().read()? {
         Inputs::Manifests(files) => {
             (files.iter().map(|file| file.name.clone()).collect(), from_manifests(context, args, &files, missing, needs)?)
         }

@@ -27,6 +27,8 @@ pub(crate) struct LoadedManifest {
     pub(super) repeats: Vec<String>,
     /// The request contains the values of `local.secrets`. They never enter `json`, which `--verbose` prints.
     pub(super) sends_secrets: bool,
+    /// The namespace whose images replace the builds and the tags.
+    pub(super) images_from: Option<Name>,
 }
 
 #[derive(Debug)]
@@ -35,6 +37,8 @@ pub(crate) struct ComposeProject {
     pub(super) folder: PathBuf,
     /// Only the name of the folder has selected the namespace.
     pub(super) has_implicit_namespace: bool,
+    /// The command names single services.
+    pub(super) is_partial: bool,
 }
 
 /// Identifies a deployment or a secret. A label does not, because a merge can change it.
@@ -163,7 +167,7 @@ impl LoadedManifest {
         });
     }
 
-    fn edit(&mut self, deployment: &FullName, change: impl FnOnce(&mut Specification, &mut Value)) {
+    pub(super) fn edit(&mut self, deployment: &FullName, change: impl FnOnce(&mut Specification, &mut Value)) {
         let mut entries = self.manifest.deployments.iter_mut();
         let Some(entry) = entries.find(|one| deployment.is(one.spec.namespace.as_str(), one.spec.name.as_str())) else { return };
         // A manifest can be a single deployment without `deployments` around it.

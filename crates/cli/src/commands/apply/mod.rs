@@ -68,7 +68,7 @@ pub(crate) struct ApplyArgs {
     #[arg(long)]
     verbose: bool,
     /// Keep the deployed images instead of building new ones
-    #[arg(long)]
+    #[arg(long, conflicts_with = "images_from")]
     no_build: bool,
     /// Replace deployments immediately: without a rolling update, and without waiting for a running job
     #[arg(long)]
@@ -108,7 +108,8 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
         return Err(CliError::Usage("--logs and -o both write to standard output: omit one of them".to_owned()));
     }
     let missing = load::MissingVariables::error_if(args.manifests.strict_env || args.wait);
-    let (builds, needs) = if args.no_build { (Builds::KeepDeployed, Needs::NoBuilds) } else { (Builds::Run, Needs::Everything) };
+    let builds = if args.no_build { Builds::KeepDeployed } else { Builds::Run };
+    let needs = if args.no_build || args.release.promotes() { Needs::NoBuilds } else { Needs::Everything };
     let mut loaded = load::load(context, &args.manifests, missing, needs)?;
     for line in &loaded.warnings {
         print_warning(line);

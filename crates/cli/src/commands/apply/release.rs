@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::loaded::LoadedManifest;
 use crate::commands::release_errors::{explain_old_server, unsupported};
+use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 
 #[derive(Debug, Args)]
@@ -20,15 +21,26 @@ pub(crate) struct ReleaseArgs {
     /// anonymous ones are deleted
     #[arg(long)]
     prune: bool,
+    /// Use the images that the deployments of the same names run in this namespace, without a build or an upload
+    #[arg(long, value_name = "NAMESPACE", add = names(NamesOf::Namespaces))]
+    images_from: Option<Name>,
 }
 
 impl ReleaseArgs {
+    pub(super) const fn promotes(&self) -> bool {
+        self.images_from.is_some()
+    }
+
     /// Writes `--release` into the manifest, and returns the options of the request.
     pub(crate) fn prepare(&self, loaded: &mut LoadedManifest, mut options: ApplyOptions) -> Result<ApplyOptions, CliError> {
         if let Some(name) = &self.release {
             set_name(loaded, name)?;
         }
-        options.prune = self.prune;
+        (options.prune, options.partial) = (self.prune, loaded.project.as_ref().is_some_and(|project| project.is_partial));
+        if options.prune && options.partial {
+            return Err(CliError::Usage("--prune needs the whole project: omit it, or name no service".to_owned()));
+        }
+        loaded.images_from.clone_from(&self.images_from);
         if loaded.manifest.release.is_some() {
             options.files.clone_from(&loaded.files);
         }

@@ -73,9 +73,15 @@ impl Resolver<'_> {
             return Err("the runtime process uses no image: remove build".to_owned());
         }
         let (fields, runs) = (&written.fields, self.needs == Needs::Everything);
-        let contexts = fields.additional_contexts.iter().map(|(name, path)| Ok((name.clone(), self.context(path, earlier)?)));
+        let all = fields.additional_contexts.iter();
+        let folders =
+            all.clone().filter(|(_, path)| !path.starts_with(SERVICE)).map(|(name, path)| (name.clone(), self.context(path)));
+        let images =
+            all.filter_map(|(name, path)| Some(built_image(path.strip_prefix(SERVICE)?, earlier).map(|tag| (name.clone(), tag))));
+        let context = fields.context.as_deref().unwrap_or(".");
+        context.strip_prefix(SERVICE).map(|name| built_image(name, &[])).transpose()?;
         let build = Build {
-            context: self.context(fields.context.as_deref().unwrap_or("."), &[])?,
+            context: self.context(context),
             dockerfile: fields.dockerfile.clone(),
             dockerfile_inline: fields.dockerfile_inline.clone(),
             args: fields.args.clone(),
@@ -86,7 +92,9 @@ impl Resolver<'_> {
             no_cache: fields.no_cache,
             pull: fields.pull,
             cache_from: fields.cache_from.clone(),
-            additional_contexts: contexts.collect::<Result<_, String>>()?,
+            cache_to: fields.cache_to.clone(),
+            additional_contexts: folders.collect(),
+            local_contexts: images.collect::<Result<_, String>>()?,
             extra_hosts: fields.extra_hosts.iter().map(|(host, address)| format!("{host}:{address}")).collect(),
             shm_size: fields.shm_size.map(|size| size.0),
             ssh: fields.ssh.iter().map(|entry| self.ssh(entry)).collect(),
@@ -99,14 +107,8 @@ impl Resolver<'_> {
         Ok(LocalBuild { deployment: FullName::of(spec), build, tag: tag((written, spec)), written_image: written.tag.clone() })
     }
 
-    fn context(&self, path: &str, earlier: &[BuildOf<'_>]) -> Result<String, String> {
-        let Some(name) = path.strip_prefix(SERVICE) else {
-            return Ok(if is_remote_context(path) { path.to_owned() } else { self.absolute(path) });
-        };
-        let other = earlier.iter().find(|(_, spec)| spec.name.as_str() == name);
-        other.map(|other| format!("docker-image://{}", tag(*other))).ok_or_else(|| {
-            format!("the context '{path}' has no earlier build: give '{name}' a build that does not need this one")
-        })
+    fn context(&self, path: &str) -> String {
+        if is_remote_context(path) { path.to_owned() } else { self.absolute(path) }
     }
 
     fn absolute(&self, path: &str) -> String {
@@ -146,6 +148,14 @@ impl Resolver<'_> {
         }
         Ok(LocalSecret { name, value })
     }
+}
+
+/// The tag for the context `service:NAME`.
+fn built_image(name: &str, earlier: &[BuildOf<'_>]) -> Result<String, String> {
+    let other = earlier.iter().find(|(_, spec)| spec.name.as_str() == name);
+    other.map(|other| tag(*other)).ok_or_else(|| {
+        format!("the context '{SERVICE}{name}' has no earlier build: enable the profile of '{name}', or give it a build that does not need this one")
+    })
 }
 
 /// The default is that of Compose, because another Dockerfile can start `FROM` it.

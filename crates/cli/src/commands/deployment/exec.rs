@@ -1,25 +1,24 @@
 //! `ring deployment exec`: runs a command in an instance.
 
-use std::io;
-
-use bytes::Bytes;
 use clap::Args;
-use ring_api::client::{Client, ClientError, ExecReceiver, ExecSender, ExecSession};
-use ring_api::exec::{Control, Frame, Started};
+use ring_api::client::{Client, ClientError};
+use ring_api::errors::ErrorCode;
+use ring_api::exec::Started;
+use ring_api::model::Deployment;
 use ring_api::query::ExecQuery;
-use tokio::sync::mpsc;
+use ring_types::{InstanceId, InstanceState, Span};
 
 use super::lookup::DeploymentArg;
+use crate::commands::exec_session::{self, ExecEnd, OUTPUT_WINDOW};
+use crate::commands::poll::poll;
 use crate::error::CliError;
-use crate::output::{Passthrough, Reply, WriteResults, print_note};
-use crate::signals::{SignalEvent, Signals};
-use crate::terminal::{self, RawMode};
+use crate::output::{Reply, print_note};
+use crate::resolve::Named;
 
-/// Maximum number of output messages that are in transit or not written yet.
-const OUTPUT_WINDOW: u32 = 32;
-/// Number of written messages after which the client sends an acknowledgement.
-const ACK_INTERVAL: u32 = 8;
-const SIGPIPE_EXIT: u8 = 141;
+/// The exit code of a command whose instance has ended.
+const KILLED: i32 = 137;
+/// The time for the report of that end.
+const REPORT_TIME: Span = Span::seconds(2);
 
 #[derive(Debug, Args)]
 pub(crate) struct Exec {
@@ -41,175 +40,46 @@ pub(crate) struct Exec {
 }
 
 pub(crate) async fn run(client: &Client, args: Exec) -> Result<Reply, CliError> {
-    if args.tty && !terminal::is_stdin_terminal() {
-        let message = "-t needs a terminal, but standard input is not one: omit -t, or run ring from a terminal";
-        return Err(CliError::Usage(message.to_owned()));
-    }
+    let terminal = exec_session::terminal_size(args.tty)?;
     let deployment = args.deployment.find_running(client).await?;
-    let query = ExecQuery {
-        command: args.command,
-        container: args.container,
-        stdin: args.stdin,
-        terminal: args.tty.then(terminal::size),
-        window: Some(OUTPUT_WINDOW),
-    };
-    let ExecSession { mut receiver, sender } = client.exec(deployment.id, &query).await?;
-    let input_window = match receiver.next().await? {
-        Frame::Control(Control::Started(started)) => report_instance(started),
-        Frame::Control(Control::Error(problem)) => return Err(ClientError::Problem(problem).into()),
-        _ => return Err(unsupported_message()),
-    };
-    let signals = Signals::listen().map_err(CliError::Runtime)?;
-    // Dropping this value restores the terminal, however the function ends.
-    let _raw = (args.tty && args.stdin).then(RawMode::enter).transpose()?;
-    let input = args.stdin.then(terminal::read_input);
-    let (outputs, written) = Passthrough::start();
-    let session = ExecClient { sender, input, input_window, outputs, written, unacknowledged: 0, signals, terminal: args.tty };
-    match session.run(receiver).await {
-        // The result of the command is unknown. A local program would end with SIGPIPE.
-        Err(CliError::OutputClosed) => Ok(Reply::default().exit(SIGPIPE_EXIT)),
-        result => result,
-    }
-}
-
-/// Names the instance if the deployment has several. Returns the number of input messages that the server accepts.
-fn report_instance(started: Started) -> u32 {
-    let Started { instance, node, others, input_window } = started;
+    let query =
+        ExecQuery { command: args.command, container: args.container, stdin: args.stdin, terminal, window: Some(OUTPUT_WINDOW) };
+    let mut session = client.exec(deployment.id, &query).await.inspect_err(|error| {
+        if matches!(error, ClientError::Problem(problem) if problem.is(ErrorCode::InstanceNotRunning)) {
+            print_note(&separate_job(&deployment));
+        }
+    })?;
+    let Started { instance, node, others, input_window } = exec_session::started(&mut session).await?;
     if others > 0 {
         let more = if others == 1 { "1 more is running".to_owned() } else { format!("{others} more are running") };
         print_note(&format!("running in instance {instance} on {node}; {more}: select one with -c"));
     }
-    input_window
+    let end = exec_session::relay(session, input_window, args.stdin, args.tty).await?;
+    if matches!(end, ExecEnd::Code(KILLED)) {
+        let cause = cause_of_end(client, &deployment, instance).await;
+        let cause =
+            cause.as_deref().unwrap_or("the command was killed, perhaps at the memory limit that it shares with the instance");
+        print_note(&format!("{cause}\n{}", separate_job(&deployment)));
+    }
+    Ok(Reply::default().exit(end.exit_code()))
 }
 
-fn unsupported_message() -> CliError {
-    CliError::Usage("the server sent a message that this release does not support: update the client".to_owned())
+fn separate_job(deployment: &Deployment) -> String {
+    format!("for a command with its own instance, run: ring run --from {} -it -- COMMAND", deployment.full_name())
 }
 
-/// A running exec session.
-struct ExecClient {
-    sender: ExecSender,
-    /// Standard input. `None` after its end.
-    input: Option<mpsc::Receiver<io::Result<Bytes>>>,
-    /// Number of input messages that the server accepts.
-    input_window: u32,
-    outputs: Passthrough,
-    written: WriteResults,
-    /// Number of written messages without an acknowledgement.
-    unacknowledged: u32,
-    signals: Signals,
-    terminal: bool,
-}
-
-impl ExecClient {
-    /// Runs the session. All received output is written before the result is returned, even if it is an error.
-    async fn run(mut self, mut receiver: ExecReceiver) -> Result<Reply, CliError> {
-        let end = match self.event_loop(&mut receiver).await {
-            Ok(ExecEnd::Signal(number)) => {
-                self.sender.close().await;
-                return Ok(signal_reply(number));
-            }
-            Ok(ExecEnd::Code(code)) => Ok(Reply::default().exit(u8::try_from(code).unwrap_or(u8::MAX))),
-            Err(error) => Err(error),
-        };
-        self.finish(receiver, end).await
-    }
-
-    async fn event_loop(&mut self, receiver: &mut ExecReceiver) -> Result<ExecEnd, CliError> {
-        loop {
-            let may_send = self.input_window > 0;
-            tokio::select! {
-                frame = receiver.next() => if let Some(code) = self.handle_frame(frame?)? {
-                    return Ok(ExecEnd::Code(code));
-                },
-                piece = next_input(&mut self.input), if may_send => self.send_input(piece).await?,
-                Some(result) = self.written.recv() => self.acknowledge(result).await?,
-                told = self.signals.next() => match told {
-                    SignalEvent::Resized if self.terminal => {
-                        self.sender.send(Frame::Control(Control::Resize(terminal::size()))).await?;
-                    }
-                    SignalEvent::Resized => {}
-                    SignalEvent::Stop(number) => return Ok(ExecEnd::Signal(number)),
-                }
-            }
-        }
-    }
-
-    /// Handles a message of the server. Returns the exit code when it arrives.
-    fn handle_frame(&mut self, frame: Frame) -> Result<Option<i32>, CliError> {
-        match frame {
-            Frame::Stdout(bytes) => self.outputs.stdout(bytes),
-            Frame::Stderr(bytes) => self.outputs.stderr(bytes),
-            Frame::Control(Control::Taken(messages)) => self.input_window = self.input_window.saturating_add(messages),
-            Frame::Control(Control::ExitCode(code)) => return Ok(Some(code)),
-            Frame::Control(Control::Error(problem)) => return Err(ClientError::Problem(problem).into()),
-            // A newer server may send other messages.
-            Frame::Control(_) | Frame::Stdin(_) => {}
-        }
-        Ok(None)
-    }
-
-    async fn send_input(&mut self, piece: Option<io::Result<Bytes>>) -> Result<(), CliError> {
-        let frame = match piece {
-            Some(Ok(bytes)) => {
-                self.input_window -= 1;
-                Frame::Stdin(bytes)
-            }
-            Some(Err(error)) => return Err(CliError::Input("standard input", error)),
-            None => {
-                self.input = None;
-                Frame::Control(Control::Close(true))
-            }
-        };
-        Ok(self.sender.send(frame).await?)
-    }
-
-    async fn acknowledge(&mut self, result: Result<(), CliError>) -> Result<(), CliError> {
-        result?;
-        self.unacknowledged += 1;
-        if self.unacknowledged < ACK_INTERVAL {
-            return Ok(());
-        }
-        Ok(self.sender.send(Frame::Control(Control::Taken(std::mem::take(&mut self.unacknowledged)))).await?)
-    }
-
-    /// Writes the remaining output and returns the result. After a signal, it does not wait for a slow reader.
-    async fn finish(self, receiver: ExecReceiver, end: Result<Reply, CliError>) -> Result<Reply, CliError> {
-        let Self { mut sender, outputs, mut written, mut signals, .. } = self;
-        sender.close().await;
-        receiver.finish().await;
-        drop(outputs);
-        loop {
-            tokio::select! {
-                word = written.recv() => match word {
-                    Some(Ok(())) => {}
-                    Some(Err(failed)) => return end.and(Err(failed)),
-                    None => return end,
-                },
-                told = signals.next() => if let SignalEvent::Stop(number) = told {
-                    return Ok(signal_reply(number));
-                },
-            }
-        }
-    }
-}
-
-/// How an exec session has ended.
-enum ExecEnd {
-    /// The command has returned this exit code.
-    Code(i32),
-    /// This process has received the signal with this number.
-    Signal(u8),
-}
-
-fn signal_reply(number: u8) -> Reply {
-    Reply::default().exit(128 + number)
-}
-
-/// The next piece of standard input. After the end of the input, it waits forever.
-async fn next_input(input: &mut Option<mpsc::Receiver<io::Result<Bytes>>>) -> Option<io::Result<Bytes>> {
-    match input {
-        Some(input) => input.recv().await,
-        None => std::future::pending().await,
-    }
+/// None if the instance still runs.
+async fn cause_of_end(client: &Client, deployment: &Deployment, instance: InstanceId) -> Option<String> {
+    let cause = |now: Deployment| match now.instances.iter().find(|one| one.id == instance) {
+        Some(one) if one.status == InstanceState::Running => None,
+        _ if !now.stands() => Some("an update, a restart or a deletion has stopped it".to_owned()),
+        _ if now.is_stopped() => Some("a user has stopped it".to_owned()),
+        Some(one) => Some(one.exit_status.as_ref().map_or_else(|| format!("it is {}", one.status), crate::rows::exit_text)),
+        None => Some("another instance has replaced it".to_owned()),
+    };
+    let found = match poll(Some(REPORT_TIME), async || client.deployment(deployment.id).await, |now, _| Ok(cause(now))).await {
+        Err(CliError::Api(error)) if error.status() == Some(404) => Some("an update or a deletion has removed it".to_owned()),
+        other => other.ok().flatten(),
+    };
+    found.map(|cause| format!("the command ended with instance {instance}: {cause}"))
 }

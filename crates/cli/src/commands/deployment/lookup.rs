@@ -67,6 +67,20 @@ impl DeploymentArg {
     }
 }
 
+/// Finds the version that serves. An id selects its own version, also a failed one.
+pub(crate) async fn find_serving(client: &Client, namespace: Option<&str>, reference: &str) -> Result<Deployment, CliError> {
+    let current = find_in(client, namespace, reference).await?;
+    let is_name = reference == current.name || reference == current.full_name();
+    // The new version can still fail, and its migration may not have run.
+    if let Some(parent) = current.parent_id.filter(|_| is_name && current.rollout == Some(RolloutPhase::Progressing))
+        && let Ok(old) = client.deployment(parent).await
+        && (old.replicas > 0 || current.replicas == 0)
+    {
+        return Ok(old);
+    }
+    Ok(current)
+}
+
 /// Finds a deployment in all namespaces.
 pub(super) async fn find(client: &Client, reference: &str) -> Result<Deployment, CliError> {
     find_in(client, None, reference).await

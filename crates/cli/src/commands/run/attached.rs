@@ -51,7 +51,9 @@ fn warn_about_input() -> bool {
     let input = io::stdin();
     let has_input = !input.is_terminal() && rustix::io::ioctl_fionread(&input).is_ok_and(|bytes| bytes > 0);
     if has_input {
-        print_warning("the job does not get the standard input of ring run; pass a file with: -v ./FILE:/FILE:ro");
+        print_warning(
+            "the job does not get the standard input of ring run; pass a file with: -v ./FILE:/FILE:ro, or use --from with -i",
+        );
     }
     has_input
 }
@@ -65,7 +67,7 @@ async fn stop(client: &Client, job: &WaitTarget) -> Result<(), CliError> {
 }
 
 /// Returns the exit code of the job, else the reason why it has none.
-async fn finish(client: &Client, job: &WaitTarget, rm: bool, end: WaitEnd) -> Result<Reply, CliError> {
+pub(super) async fn finish(client: &Client, job: &WaitTarget, rm: bool, end: WaitEnd) -> Result<Reply, CliError> {
     if let Some(blocked) = end.deployments.first().filter(|state| state.placement_blocked) {
         // The job must not start later without its user.
         delete(client, job).await;
@@ -86,15 +88,15 @@ async fn finish(client: &Client, job: &WaitTarget, rm: bool, end: WaitEnd) -> Re
             format!("job '{}' has completed, but its output is incomplete", job.1),
             format!("show the stored output with: ring logs {}; write large output to a volume, with -v NAME:/out", job.1),
         )),
-        // The program has not run, so no output explains this code.
-        (Some(code @ (126 | 127)), Some(failure)) => {
-            Ok(Reply::default().note(failure.to_string()).exit(if code == 126 { 126 } else { 127 }))
+        // No output explains a program that has not run or was killed.
+        (Some(code @ (126 | 127 | 137 | 143)), Some(failure)) => {
+            Ok(Reply::default().note(failure.to_string()).exit(u8::try_from(code).unwrap_or(u8::MAX)))
         }
         (code, _) => Ok(Reply::default().exit(u8::try_from(code.unwrap_or_default()).unwrap_or(u8::MAX))),
     }
 }
 
-async fn delete(client: &Client, job: &WaitTarget) {
+pub(super) async fn delete(client: &Client, job: &WaitTarget) {
     match client.delete_deployment(job.0).await {
         Err(error) if error.status() != Some(404) => print_warning(&format!("job {} is not deleted: {error}", job.1)),
         _ => {}
@@ -102,7 +104,7 @@ async fn delete(client: &Client, job: &WaitTarget) {
 }
 
 /// The error for a job that no node can run.
-fn blocked_error(job: &Deployment) -> CliError {
+pub(super) fn blocked_error(job: &Deployment) -> CliError {
     CliError::Failed {
         message: format!("no node can run job '{}/{}'", job.namespace, job.name),
         details: job.message.iter().cloned().collect(),

@@ -110,6 +110,7 @@ fn a_pruned_job_runs_to_its_end() {
         secrets: Vec::new(),
         files: Vec::new(),
         watch: Span::ZERO,
+        partial: false,
     };
     request(&mut world, ReleaseCommand::Apply(pruning));
     let (key, finished) = (super::numbered(&world, 3).key(), vec![current(&world, "web")]);

@@ -17,6 +17,7 @@ pub(super) struct ReleaseOptions {
     pub(super) author: String,
     pub(super) note: String,
     pub(super) prune: bool,
+    pub(super) partial: bool,
     files: Vec<String>,
     watch: Option<Span>,
 }
@@ -25,13 +26,21 @@ impl ReleaseOptions {
     /// `None` for a manifest without a release. Its request must then have none of the options, because they would have no effect.
     pub(super) fn parse(query: &str, manifest: &ParsedManifest, caller: &Caller) -> Result<Option<Self>> {
         let (note, prune) = (query::value(query, "note"), query::flag(query, "prune")?);
+        let partial = query::flag(query, "partial")?;
         let if_release = query::parse_query_value(query, "if_release")?;
         let invalid = |key: &str, reason: String| Err(QueryError { key: key.to_owned(), reason }.into());
         let Some((policy, first)) = manifest.release.as_ref().zip(manifest.deployments.first()) else {
-            let options = [("note", note.is_some()), ("prune", prune), ("if_release", if_release.is_some())];
+            let options =
+                [("note", note.is_some()), ("prune", prune), ("partial", partial), ("if_release", if_release.is_some())];
             let Some((key, _)) = options.into_iter().find(|(_, is_set)| *is_set) else { return Ok(None) };
             return invalid(key, "the manifest has no release: add `release: NAME` to it, or omit the parameter".to_owned());
         };
+        if partial && prune {
+            return invalid(
+                "prune",
+                "a partial manifest does not show which deployments have left: omit the parameter".to_owned(),
+            );
+        }
         let note = note.unwrap_or_default();
         if note.len() > ReleasePolicy::MAX_NOTE {
             return invalid("note", format!("the note has more than {} bytes: shorten it", ReleasePolicy::MAX_NOTE));
@@ -45,7 +54,16 @@ impl ReleaseOptions {
                 format!("a release stores {limit} names of {MAX_FILE_NAME} bytes at most: omit the parameter"),
             );
         }
-        Ok(Some(Self { target, on_failure: policy.on_failure, author: caller.author(), note, prune, files, watch: policy.watch }))
+        Ok(Some(Self {
+            target,
+            on_failure: policy.on_failure,
+            author: caller.author(),
+            note,
+            prune,
+            partial,
+            files,
+            watch: policy.watch,
+        }))
     }
 
     /// The names are optional, so an older cluster drops them.

@@ -95,6 +95,11 @@ pub(super) async fn commit_image(
     let namespace = writable_namespace(&caller, &view.state, &namespace)?;
     check_names(&body)?;
     let mut reply = ImageCommit::default();
+    if let Some(from) = &body.from
+        && !copy_blobs(&app, &caller, from, &namespace, &body.digest).await?
+    {
+        return Ok(Json(reply));
+    }
     match app.blobs.prepare(&BlobKey::new(&namespace, &body.digest)?).await? {
         Prepared::Copying => {}
         Prepared::Missing(missing) => reply.missing = uploads(missing),
@@ -116,6 +121,17 @@ pub(super) async fn commit_image(
         }
     }
     Ok(Json(reply))
+}
+
+/// Returns false if the copy needs another request.
+async fn copy_blobs(app: &App, caller: &Caller, from: &str, to: &Name, digest: &str) -> Result<bool> {
+    let from = parse_name("from", from)?;
+    caller.require_namespace(&from)?;
+    caller.require(Verb::Read, Resource::Deployments)?;
+    let image = app.store.read().await?.images_in(&from).find(|image| image.contents.digest == digest).cloned();
+    let missing = || format!("namespace '{from}' has no image {digest:.80}; see `ring image list -n {from}`");
+    let image = image.ok_or_else(|| ApiError::new(ErrorCode::ObjectState, missing()))?;
+    Ok(app.blobs.copy_image(&image, to).await?)
 }
 
 fn check_names(body: &CommitImage) -> Result<()> {

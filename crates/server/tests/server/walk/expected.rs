@@ -51,7 +51,9 @@ impl AccessRule {
             ("GET" | "DELETE", "/session") => Self::Authenticated,
             ("GET", "/node/get") => may("nodes", false),
             // The route runs a command. WebSockets require GET.
-            ("GET", "/deployments/{id}/exec" | "/deployments/{id}/forward") => may("deployments", true),
+            ("GET", "/deployments/{id}/exec" | "/deployments/{id}/attach" | "/deployments/{id}/forward") => {
+                may("deployments", true)
+            }
             // The snapshot contains all encrypted values and password hashes.
             ("GET", "/cluster/snapshot") => may("cluster", true),
             // The security level controls access to hosts.

@@ -254,7 +254,8 @@ impl World {
             let after = rest.split_once('}').unwrap().1;
             path = format!("{before}{}{after}", self.parameter(route, through).await);
         }
-        let headers: &[(&str, &str)] = if route.path.ends_with("/exec") { &UPGRADE } else { &[] };
+        let headers: &[(&str, &str)] =
+            if route.path.ends_with("/exec") || route.path.ends_with("/attach") { &UPGRADE } else { &[] };
         let kind = route.kind();
         let is_common = route.path.trim_end_matches("/{id}") == format!("/{kind}") && listed().any(|listed| listed == kind);
         let body = match route.method.as_str() {

@@ -4,6 +4,7 @@ mod configs;
 mod history;
 mod jobs;
 mod members;
+mod partial;
 mod rollback;
 
 use std::collections::BTreeSet;
@@ -75,6 +76,9 @@ impl Tx<'_> {
             self.start_canaries(&applied.outcomes)?;
         }
         let newest = newest.and_then(|newest| self.state.release(namespace, name, newest.number).cloned());
+        if let Some(newest) = newest.as_ref().filter(|_| request.partial) {
+            self.keep_other_members(&mut release, newest)?;
+        }
         if let Some(newest) = newest.filter(|newest| !applied.has_changes() && self.repeats(&release, newest)) {
             self.renew_release(&newest, release);
             return Ok(ReleaseOutcome { number: newest.number, created: false, deployments: applied.outcomes });

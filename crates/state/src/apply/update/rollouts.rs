@@ -107,6 +107,7 @@ impl Tx<'_> {
         if self.state.deployment(request.successor).is_some() {
             return Err(reason!(IdTaken, kind = Table::Deployment.object_name(), id = request.successor));
         }
+        self.check_data_is_free(&found.spec)?;
         Ok(found)
     }
 

@@ -60,6 +60,8 @@ pub struct ApplyRelease {
     pub note: String,
     /// Deletes the deployments that have left the manifest, when the release has succeeded.
     pub prune: bool,
+    /// The release keeps the members that the manifest lacks. Requires cluster version 6.
+    pub partial: bool,
     /// This field and the next one are those of [`crate::Release`].
     pub files: Vec<String>,
     pub watch: Span,

@@ -27,6 +27,9 @@ pub(super) fn names(spec: &Specification, found: &mut Vec<Violation>) {
             );
         }
     }
+    if spec.round_robin && !spec.stable_name {
+        fail("round_robin", Rule::Mismatch, "round_robin changes a stable name: add resolve: stable, or remove it".to_owned());
+    }
     if spec.aliases.len() > MAX_ALIASES {
         fail("aliases", Rule::TooMany, format!("aliases has {} entries: write at most {MAX_ALIASES}", spec.aliases.len()));
     }

@@ -123,9 +123,9 @@ const BUILD: Keys = &[
     ("context dockerfile dockerfile_inline target network shm_size", Scalar),
     ("args labels additional_contexts", Pairs),
     ("no_cache pull", Flag),
-    ("cache_from extra_hosts ssh tags no_cache_filter", TEXTS),
+    ("cache_from cache_to extra_hosts ssh tags no_cache_filter", TEXTS),
     ("secrets", List(&Short("source", FILE_MOUNT))),
-    ("cache_to isolation platforms provenance sbom", HARMLESS),
+    ("isolation platforms provenance sbom", HARMLESS),
     ("ulimits", lacks(Tuning, "the build has the limits of the local engine: set them there")),
     ("entitlements privileged", lacks(Error, "ring builds without privileges: build the image, and use ring image push")),
 ];
@@ -139,7 +139,7 @@ const DEPENDENCY: Keys = &[
 ];
 
 const HEALTH_CHECK: Keys =
-    &[("test", Words), ("interval timeout retries start_period", Scalar), ("disable", Flag), ("start_interval", HARMLESS)];
+    &[("test", Words), ("interval timeout retries start_period start_interval", Scalar), ("disable", Flag)];
 
 const ATTACHMENT: Keys = &[
     ("aliases", TEXTS),

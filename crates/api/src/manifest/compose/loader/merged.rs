@@ -59,6 +59,10 @@ pub(crate) fn load(project: &Project<'_>, options: &Options, report: &Report) ->
     let mut resolver = Resolver::new(project, report);
     let root = resolver.merge_files(&files, &folder, &variables)?;
     check_services(&root, &files[0], report)?;
+    if let Some(name) = options.services.iter().find(|name| root["services"].find(name).is_none()) {
+        let names = root["services"].entries().map(|(name, _)| name).take(20).collect::<Vec<_>>().join(", ");
+        return Err(format!("'{name}' is neither a file nor a service of {}: name one of {names}", files[0].path));
+    }
     if let Some(doubt) = doubt {
         report.reject(&root["services"], doubt);
     }
@@ -70,7 +74,7 @@ pub(crate) fn load(project: &Project<'_>, options: &Options, report: &Report) ->
     all_env_files.extend(env_files);
     let stored = discover::read_env_files(&all_env_files, &environment).map(|reader| reader.visible).unwrap_or_default();
     let merged = Merged {
-        inactive: inactive_services(&root, project.profiles, &variables),
+        inactive: inactive_services(&root, (project.profiles, &options.services), &variables),
         root,
         namespace: options.namespace.clone().unwrap_or_else(|| name.clone()),
         name,
@@ -122,12 +126,13 @@ fn check_services(root: &Item, first: &Source, report: &Report) -> Result<(), St
     Err(cause.map_or_else(|| format!("{}: this file is not a Compose file: it has no services", first.path), |e| e.to_string()))
 }
 
-fn inactive_services(root: &Item, chosen: &[String], variables: &Variables) -> Vec<String> {
-    let profiles: Vec<_> = if chosen.is_empty() {
+fn inactive_services(root: &Item, (chosen, named): (&[String], &[String]), variables: &Variables) -> Vec<String> {
+    let mut profiles: Vec<_> = if chosen.is_empty() {
         variables.get("COMPOSE_PROFILES").unwrap_or_default().split(',').map(str::trim).collect()
     } else {
         chosen.iter().map(String::as_str).collect()
     };
+    profiles.extend(named.iter().flat_map(|name| root["services"][name.as_str()]["profiles"].children()).map(Item::as_str));
     let is_active = |own: &Item| {
         own.is_empty() || profiles.contains(&"*") || own.children().any(|profile| profiles.contains(&profile.as_str()))
     };

@@ -26,6 +26,7 @@ pub(crate) struct Needs {
     pub(crate) secrets: BTreeSet<String>,
     pub(crate) configs: BTreeSet<String>,
     pub(crate) nested: BTreeSet<NestedVolume>,
+    pub(crate) grouped_for_ports: Vec<String>,
 }
 
 pub(super) struct Service<'a> {

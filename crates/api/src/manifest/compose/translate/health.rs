@@ -26,7 +26,7 @@ pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item)
         check.set("timeout", "30s");
     }
     // Zero selects the default.
-    for key in ["interval", "timeout", "start_period"] {
+    for key in ["interval", "timeout", "start_period", "start_interval"] {
         if scalars::milliseconds(written[key].as_str()) != Some(0) {
             check.set(key, cx.duration(&written[key]));
         }

@@ -75,7 +75,8 @@ fn build(cx: &Context<'_>, service: &Service<'_>) -> Item {
     let written = &service["build"];
     let location = |context: &Item| if is_remote(context) { context.clone() } else { cx.project.manifest_path(context) };
     let mut out = written.with(Item::map([("context", location(&context(written)))]));
-    for key in "dockerfile dockerfile_inline target labels network no_cache pull cache_from extra_hosts shm_size ssh".split(' ') {
+    let keys = "dockerfile dockerfile_inline target labels network no_cache pull cache_from cache_to extra_hosts shm_size ssh";
+    for key in keys.split(' ') {
         out.set(key, &written[key]);
     }
     if !written["no_cache_filter"].is_empty() {

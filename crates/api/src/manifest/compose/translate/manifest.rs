@@ -3,7 +3,9 @@
 use super::context::{Context, Needs, Service};
 use super::files::Files;
 use super::volumes::Volumes;
-use super::{command, container, dependencies, environment, health, image, lifecycle, network, placement, ports, resources};
+use super::{
+    command, container, dependencies, environment, health, image, lifecycle, network, placement, ports, resources, selection,
+};
 use crate::manifest::compose::loader::Merged;
 use crate::manifest::compose::model::{Data, Item, Report};
 use crate::manifest::compose::project::{Options, Project};
@@ -29,17 +31,20 @@ pub(crate) fn translate(project: &Project<'_>, options: &Options, merged: &Merge
     let services: Vec<_> = merged.active().map(service).collect();
     let cx = Context { project, merged, report, services: &services, keep_variables: options.keep_variables };
     let volumes = Volumes::read(&cx);
-    let grouped = placement::services_of_one_host(&cx, &volumes.mounts);
+    let (grouped, proxied) = (placement::services_of_one_host(&cx, &volumes.mounts), placement::services_of_one_proxy(&cx));
     network::report_separation(&cx);
     let (mut needs, mut files, mut deployments) = (Needs::default(), Files::default(), Item::map([]));
-    for service in &services {
+    needs.grouped_for_ports = proxied.difference(&grouped).map(|name| (*name).to_owned()).collect();
+    // Volumes, groups and aliases follow from the whole project, so that a service is the same in each selection.
+    let selected = selection::with_dependencies(&cx, &options.services);
+    for service in services.iter().filter(|service| selected.contains(service.name)) {
         let mut out = service.item.with(Item::map([("namespace", merged.namespace.as_str().into())]));
         for part in PARTS {
             part(&cx, service, &mut out);
         }
         let mut mounts = volumes.translate(service, &mut out, &mut needs);
         mounts.extend(files.mounts(&cx, service, &mut needs));
-        if grouped.contains(service.name) {
+        if grouped.contains(service.name) || proxied.contains(service.name) {
             out.set("placement.group", placement::GROUP);
         }
         extend(&cx, service, mounts, &mut out);

@@ -16,6 +16,7 @@ mod network;
 mod placement;
 mod ports;
 mod resources;
+mod selection;
 mod volumes;
 
 pub use local_paths::local_volume_name;

@@ -23,6 +23,9 @@ pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item)
         other => cx.report.warn_about(Rank::Behaviour, mode, other, OUTSIDE),
     }
     out.set("network.resolve", "stable");
+    if service["deploy"]["endpoint_mode"].as_str() == "dnsrr" && !service.is_job {
+        out.set("network.round_robin", service["deploy"]["endpoint_mode"].with(Item::plain(true)));
+    }
     out.set("network.aliases", aliases(cx, service));
     for name in networks(service) {
         check_network(cx, &service["networks"].find(name).unwrap_or(service.item).with(name));

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use super::context::{Context, Service};
 use super::mount::{Mount, Storage};
+use super::ports::has_loopback_port;
 use crate::manifest::compose::model::{Item, Rank};
 
 /// A project has one group, so that a later link between two groups needs no move of their data.
@@ -75,6 +76,14 @@ pub(super) fn services_of_one_host<'a>(cx: &Context<'a>, mounts: &BTreeMap<&str,
         members.extend(cx.services.iter().filter(|service| connects_to_host(service) || publishes(service)));
     }
     members.into_iter().filter(|service| !service.is_global()).map(|service| service.name).collect()
+}
+
+/// One proxy on the host must reach all these ports. Replicas need several nodes for their port.
+pub(super) fn services_of_one_proxy<'a>(cx: &Context<'a>) -> BTreeSet<&'a str> {
+    let is_free = |service: &&Service<'_>| service["deploy"]["placement"].is_empty() && service["x-ring"]["placement"].is_empty();
+    let local = cx.services.iter().filter(|service| has_loopback_port(service) && !service.has_several_instances());
+    let names: BTreeSet<_> = local.filter(is_free).map(|service| service.name).collect();
+    if names.len() > 1 { names } else { BTreeSet::new() }
 }
 
 fn is_user_path(path: &Path) -> bool {

@@ -1,6 +1,7 @@
 //! Published ports.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use super::context::{Context, Service};
@@ -38,6 +39,12 @@ pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item)
         }
     }
     out.set("ports", service["ports"].with(Item::from_iter(found)));
+}
+
+/// Only programs on the node can reach such a port.
+pub(super) fn has_loopback_port(service: &Service<'_>) -> bool {
+    let address = |item| Written::read(item).address.trim_matches(['[', ']']).parse::<IpAddr>();
+    service["ports"].children().any(|item| address(item).is_ok_and(|address| address.is_loopback()))
 }
 
 impl<'a> Written<'a> {

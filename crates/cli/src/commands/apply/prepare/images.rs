@@ -9,6 +9,7 @@ use ring_types::image::{PREFIX, StoredRef, oci_platform};
 use ring_types::{NodeStatus, Placement, RuntimeKind};
 
 use super::deployed::{Deployed, if_permitted};
+use super::promotion::Promotion;
 use crate::commands::apply::loaded::{FullName, LoadedManifest};
 use crate::commands::image_names::name_part;
 use crate::commands::image_progress::{image_error, sent_summary, with_progress};
@@ -35,12 +36,21 @@ pub(super) struct Images {
     /// The deployments that wait for a build.
     unbuilt: Vec<FullName>,
     pushes: Vec<PendingPush>,
+    promotion: Promotion,
 }
 
 impl Images {
     /// Finds the necessary builds and pushes. Until they have run, the request has the deployed images or placeholders.
-    pub(super) async fn find(loaded: &mut LoadedManifest, deployed: &Deployed, builds: Builds) -> Result<Self, CliError> {
+    pub(super) async fn find(
+        client: &Client,
+        loaded: &mut LoadedManifest,
+        deployed: &Deployed,
+        builds: Builds,
+    ) -> Result<Self, CliError> {
         let mut images = Self::default();
+        if loaded.images_from.is_some() {
+            return Ok(Self { promotion: Promotion::find(client, loaded, deployed).await?, ..images });
+        }
         let built: Vec<_> = loaded.local.builds.iter().map(|one| (one.deployment.clone(), one.written_image.clone())).collect();
         for (name, written) in built {
             let current = deployed.deployment(&name).map(|one| one.image.clone());
@@ -75,15 +85,16 @@ impl Images {
         let lookups: Vec<_> =
             candidates.iter().map(|(name, tag, ..)| look_up(self.engine.as_ref(), name, tag, deployed)).collect();
         for (found, (deployment, tag, name, earlier)) in join_all(lookups).await.into_iter().zip(candidates) {
+            let has_tag = deployed.deployment(&deployment).is_some_and(|one| one.image == tag);
             match (found?, earlier) {
                 (Some((_, Origin::Registry)), _) | (None, None) => {}
                 // A push would replace the instances of each public image whenever the workstation is offline.
-                (Some((_, Origin::Unknown(reason))), None) => print_warning(&format!(
+                (Some((_, Origin::Unknown(reason))), None) if has_tag => print_warning(&format!(
                     "the nodes pull '{tag}' for {deployment}, which can differ from the local one; if you have built it, use \
                      `build`, or `ring image push {tag} -n {}` and the name that it prints; its registry fails: {reason}",
                     deployment.namespace
                 )),
-                (Some((image, Origin::Unpublished)), None) if check_platform(&deployment, &image.platform, deployed).is_err() => {
+                (Some((image, _)), None) if check_platform(&deployment, &image.platform, deployed).is_err() => {
                     print_warning(&format!(
                         "no node has the platform of the local '{tag}', so {deployment} uses that of the registry"
                     ));
@@ -118,6 +129,7 @@ impl Images {
         loaded: &mut LoadedManifest,
         deployed: &Deployed,
     ) -> Result<(), CliError> {
+        self.promotion.copy(client).await?;
         let engine = match (self.engine, self.unbuilt.first()) {
             (Some(engine), _) => engine,
             (None, Some(name)) => Engine::detect().await.map_err(|error| image_error(&format!("cannot build {name}"), error))?,
@@ -130,6 +142,9 @@ impl Images {
             let image = with_progress(&subject, async |reporter| engine.build(&build, reporter).await).await;
             let image = image.map_err(|error| image_error(&subject, error))?;
             check_platform(&users[0], &image.platform, deployed)?;
+            if let Err(error) = with_progress(&subject, async |reporter| engine.export_cache(&build, reporter).await).await {
+                print_warning(&format!("{subject}: cache_to has failed, so a build elsewhere restarts the service: {error}"));
+            }
             // Each deployment has its own name, so that its reference does not depend on the other deployments.
             let push =
                 |user: FullName| PendingPush { name: name_part(user.name.as_str()), deployment: user, image: image.clone() };
@@ -157,7 +172,8 @@ async fn look_up(
     deployed: &Deployed,
 ) -> Result<Option<(LocalImage, Origin)>, CliError> {
     let Some(engine) = engine else { return Ok(None) };
-    let found = engine.find(tag).await.map_err(|error| image_error(&format!("image of {deployment}"), error))?;
+    let found =
+        engine.find_for(tag, &deployed.platforms).await.map_err(|error| image_error(&format!("image of {deployment}"), error))?;
     let Some(image) = found else { return Ok(None) };
     let digest = deployed.deployment(deployment).filter(|one| one.image == tag).and_then(|one| one.image_digest.as_deref());
     let origin = engine.origin(tag, &image, digest).await;

@@ -2,11 +2,13 @@
 //!
 //! All checks precede the first build, and all builds precede the first change of the cluster.
 
+mod continuity;
 mod databases;
 mod deployed;
 mod engine_volumes;
 mod images;
 mod modes;
+mod promotion;
 mod requirements;
 mod restarts;
 mod stored_tags;
@@ -29,7 +31,7 @@ use crate::text::first_names;
 /// Other manifests need no further request, so they work with all servers and tokens.
 pub(super) fn has_local_work(loaded: &LoadedManifest) -> bool {
     let LocalSources { builds, uploads, secrets, programs: _ } = &loaded.local;
-    loaded.project.is_some() || !builds.is_empty() || !uploads.is_empty() || !secrets.is_empty()
+    loaded.project.is_some() || loaded.images_from.is_some() || !builds.is_empty() || !uploads.is_empty() || !secrets.is_empty()
 }
 
 /// Completes the request as if the cluster were empty.
@@ -109,7 +111,9 @@ async fn inspect(
     requirements::check(client, loaded, &deployed, options).await?;
     engine_volumes::warn(loaded, &deployed).await;
     let uploads = Uploads::scan(loaded, &deployed).await?;
-    let images = Box::pin(Images::find(loaded, &deployed, builds)).await?;
+    let images = Box::pin(Images::find(client, loaded, &deployed, builds)).await?;
+    continuity::keep_ungrouped(client, loaded, &deployed).await?;
+    continuity::fit_cluster(client, loaded, options).await?;
     restarts::keep_labels(loaded, &deployed);
     let failed = restarts::failed_jobs(loaded, &deployed);
     if !failed.is_empty() {
