@@ -23,6 +23,7 @@ mod memory_stall;
 mod micro_vms;
 mod model;
 mod network;
+mod one_off;
 mod port_forward;
 mod registry;
 mod replaced_hosts;

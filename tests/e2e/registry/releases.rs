@@ -9,11 +9,19 @@ use super::{PASSWORD, PRIVATE_IMAGE, Registry};
 
 /// Applies a release with a migration. Only its config and the command of the migration depend on `config`.
 fn release(registry: &Registry, config: &str) {
+    if !registry.cluster.cli().line("secret inspect key -n test").unwrap().success() {
+        registry.cluster.cli().line("namespace create test").unwrap();
+        registry.create_secret("key", "hidden");
+    }
     let mut web = worker("web", Runtime::Docker, "exec sleep 100000");
     web["image"] = PRIVATE_IMAGE.into();
     web["config"] = json!({ "username": "ann", "password": PASSWORD });
     web["stop_grace"] = "100ms".into();
-    web["volumes"] = json!([{ "type": "config", "source": "settings", "key": "conf", "destination": "/etc/shop.conf" }]);
+    web["environment"] = json!({ "KEY": { "secretRef": "key" } });
+    web["volumes"] = json!([
+        { "type": "config", "source": "settings", "key": "conf", "destination": "/etc/shop.conf" },
+        { "type": "secret", "source": "key", "destination": "/run/key" },
+    ]);
     web["depends_on"] = json!([{ "deployment": "migrate" }]);
     let script = format!("echo {config} >> {}/migrations", registry.lab.dir().display());
     let mut all = manifest([job("migrate", Runtime::Process, &script), web]);
@@ -57,4 +65,21 @@ fn a_release_rollback_runs_the_old_digest_with_the_old_file_and_no_job() {
 
     let again = ring.run(["release", "rollback", "test/shop"]).unwrap();
     assert!(!again.success(), "a second rollback must not return to the bad release: {}", again.stdout);
+}
+
+#[test]
+fn a_job_from_a_service_has_its_digest_and_files_after_the_tag_has_moved() {
+    let Some(registry) = Registry::start("run-from") else { return };
+    release(&registry, "first");
+    let look = |command: &str| {
+        let script = "cat /etc/image-tag /etc/shop.conf /run/key; env | grep -v '^HOSTNAME=\\|^RING_' | sort";
+        registry.cluster.cli().ok(command.split(' ').chain(["test/web", "--", "sh", "-c", script])).unwrap()
+    };
+    let in_service = look("exec");
+    assert!(in_service.starts_with("1\nfirsthidden") && in_service.contains("KEY=hidden"), "{in_service}");
+    registry.push_new_image("2");
+    // Only a pull with the password of the service brings the image back.
+    registry.cluster.cli().line("stop test/web").unwrap().ok().unwrap();
+    registry.lab.docker("a1").ok(["system", "prune", "--all", "--force"]).unwrap();
+    assert_eq!(look("run --from"), in_service);
 }
