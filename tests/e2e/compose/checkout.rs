@@ -10,7 +10,7 @@ use ring_testkit::{Lab, Outcome, wait};
 
 use super::projects::{Project, Request, SECRET};
 
-const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/compose/projects");
+pub(super) const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/compose/projects");
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Tool<'a> {

@@ -1,0 +1,4 @@
+FROM ring-test/django:1
+WORKDIR /app
+COPY . .
+USER app
