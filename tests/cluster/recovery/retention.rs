@@ -115,6 +115,7 @@ fn a_script_that_hides_the_failure_of_its_dump_displaces_no_backup() {
     for (text, cause) in [
         ("(echo refused >&2; exit 1) | gzip", "is empty (refused)"),
         (r"(printf -- '--\n-- PostgreSQL database dump\n'; seq 9000; exit 1) | gzip", "lacks the last line of pg_dump"),
+        ("(seq 900; echo 'dump: error: lost' >&2; exit 1) | base64", "has printed an error (dump: error: lost)"),
         ("(seq 10; echo cut >&2; exit 1) | base64", "less than half the size"),
         ("(echo refused >&2; exit 1) 2>&1 | gzip", "less than a tenth of the size"),
     ] {

@@ -99,6 +99,10 @@ async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Resu
             ExecEvent::Exited(0) if has_output => {
                 let (complaint, is_confirmed) = (last_line(&errors), errors.trim_ascii_end().ends_with(CONFIRMATION.as_bytes()));
                 return match inspector.finish() {
+                    Ok(Completeness::Unknown) if !is_confirmed && reports_error(&errors) => Err(format!(
+                        "the dump command has printed an error{complaint}: check backup.command; if the dump is complete, let the \
+                         command end with `&& echo {CONFIRMATION} >&2`"
+                    )),
                     Ok(found) => Ok((found == Completeness::Unknown && !is_confirmed).then_some(complaint)),
                     Err(lack) => Err(format!("the dump is incomplete, because {lack}{complaint}: check backup.command")),
                 };
@@ -119,6 +123,12 @@ async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Resu
         }
     }
     Err("the dump broke off without an exit code: start the backup again".into())
+}
+
+/// Warnings and progress messages of database clients lack these words.
+fn reports_error(errors: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(errors).to_ascii_lowercase();
+    ["error:", "fatal:", "failed:"].iter().any(|word| text.contains(word))
 }
 
 fn last_line(errors: &[u8]) -> String {

@@ -7,12 +7,15 @@ use memchr::memmem::Finder;
 
 const GZIP: &[u8] = b"\x1f\x8b";
 const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
-/// The custom format of `pg_dump`. Its last number is a zero, but so is that of each table, which therefore proves nothing.
-const PG_ARCHIVE: (&[u8], &[u8]) = (b"\nPGDMP", &[0; 5]);
+/// Archives end with zeros. So does each of their parts, which is why that end proves nothing.
+const ARCHIVE_END: &[u8] = &[0; 5];
+const PG_ARCHIVE: &[u8] = b"PGDMP\x01";
+/// The mark of a tar file, and its position.
+const TAR: (&[u8], usize) = (b"ustar", 257);
+/// The number of bytes that are kept of each end.
+const EDGE: usize = 1024;
 /// The header of a known program is within these first bytes.
 const HEAD_BYTES: usize = 256;
-/// More than the length of each mark, because one can span two pieces.
-const OVERLAP: usize = 64;
 
 /// The program, the line that begins each of its dumps, and the line that ends one.
 const FORMATS: [(&str, &str, &str); 4] = [
@@ -93,24 +96,34 @@ pub(super) struct Marks {
     window: Vec<u8>,
     /// The positions in [`FORMATS`] of the headers that the dump begins with, and their dumps without an end.
     open: Vec<(usize, isize)>,
-    is_pg_archive: bool,
+    first: Vec<u8>,
 }
 
 impl Marks {
     fn new() -> Self {
-        Self { bytes: 0, window: vec![b'\n'], open: Vec::new(), is_pg_archive: false }
+        Self { bytes: 0, window: vec![b'\n'], open: Vec::new(), first: Vec::new() }
     }
 
     fn judge(&self) -> Result<Completeness, String> {
         match self.open.iter().find(|(_, open)| *open > 0) {
             _ if self.bytes == 0 => Err("its compressed data is empty".to_owned()),
-            _ if self.is_pg_archive && !self.window.ends_with(PG_ARCHIVE.1) => {
-                Err("the archive of pg_dump breaks off".to_owned())
-            }
             Some((format, _)) => Err(format!("it lacks the last line of {}", FORMATS[*format].0)),
-            None if self.open.is_empty() => Ok(Completeness::Unknown),
+            None if self.open.is_empty() => self.damage().map_or(Ok(Completeness::Unknown), |cause| Err(cause.to_owned())),
             None => Ok(Completeness::Proven),
         }
+    }
+
+    fn damage(&self) -> Option<&'static str> {
+        let is_tar = self.first.get(TAR.1..).is_some_and(|rest| rest.starts_with(TAR.0));
+        // Readers ignore what a script prints after an archive.
+        let text = self.window.iter().rev().take_while(|byte| **byte >= b' ' || byte.is_ascii_whitespace()).count();
+        if is_tar || self.first.starts_with(PG_ARCHIVE) {
+            let is_whole = self.window[..self.window.len() - text].ends_with(ARCHIVE_END);
+            return (!is_whole).then_some("its archive breaks off");
+        }
+        let has_messages = self.first.starts_with(b"pg_dump: ") && self.window.contains(&0);
+        let is_mixed = has_messages || Finder::new(PG_ARCHIVE).find(&self.first).is_some();
+        is_mixed.then_some("other output precedes the archive of pg_dump")
     }
 }
 
@@ -120,12 +133,9 @@ impl Write for Marks {
         let head_left = HEAD_BYTES.saturating_sub(self.bytes);
         let bytes = if head_left > 0 { &bytes[..bytes.len().min(head_left)] } else { bytes };
         self.bytes = self.bytes.saturating_add(bytes.len());
-        if head_left == 0 && self.open.is_empty() && !self.is_pg_archive {
-            return Ok(bytes.len());
-        }
+        self.first.extend(bytes.iter().take(EDGE - self.first.len()));
         let known = self.window.len();
         self.window.extend_from_slice(bytes);
-        self.is_pg_archive |= self.window.len() > self.bytes && self.window.starts_with(PG_ARCHIVE.0);
         let count = |mark: &str| {
             let new = &self.window[known.saturating_sub(mark.len() - 1)..];
             isize::try_from(Finder::new(mark).find_iter(new).count()).unwrap_or(isize::MAX)
@@ -137,7 +147,7 @@ impl Write for Marks {
                 None => {}
             }
         }
-        self.window.drain(..self.window.len().saturating_sub(OVERLAP));
+        self.window.drain(..self.window.len().saturating_sub(EDGE));
         Ok(bytes.len())
     }
 
@@ -173,8 +183,13 @@ mod tests {
             (format!("{mysql}-- Dump completed on 2026-01-01\n"), Some(Proven)),
             (format!("{rows}{cut}"), Some(Unknown)),
             (format!("{cut}{whole}"), None),
-            (format!("PGDMP{rows}\0\0\0\0\0"), Some(Unknown)),
-            (format!("PGDMP{rows}"), None),
+            (format!("PGDMP\x01{rows}\0\0\0\0\0"), Some(Unknown)),
+            (format!("PGDMP\x01{rows}\0\0\0\0\0Backup finished\n"), Some(Unknown)),
+            (format!("PGDMP\x01{rows}"), None),
+            (format!("Starting\nPGDMP\x01{rows}\0\0\0\0\0"), None),
+            (format!("pg_dump: reading{rows}PGDMP\x01\0\0\0\0\0"), None),
+            (format!("{:257}ustar{rows}{}", "", "\0".repeat(1024)), Some(Unknown)),
+            (format!("{:257}ustar{rows}", ""), None),
             (cut, None),
             (mysql, None),
         ] {
