@@ -94,7 +94,9 @@ fn no_instance_starts_without_a_disk_inside_its_folder(control: &Server, agent: 
     agent.ok("mkdir -p /inner /srv/app/db && touch /srv/app/config && mount --bind /inner /srv/app/db").unwrap();
     let mut app = work::worker("app", Runtime::Docker, "echo start >>/data/db/starts; exec sleep 9999");
     app["restart"] = json!({ "max_backoff": "2s" });
-    apply(control, [with_folder(app, agent, "/srv/app", false)]);
+    app["stop_grace"] = "1s".into();
+    let app = with_folder(app, agent, "/srv/app", false);
+    apply(control, [app.clone()]);
     wait_status(control, "app", "running");
     let restart_after = |change: &str, problem: &str| {
         agent.ok(&format!("{change} && docker kill $(docker ps -q --filter name=_app_)")).unwrap();
@@ -106,6 +108,20 @@ fn no_instance_starts_without_a_disk_inside_its_folder(control: &Server, agent: 
     restart_after("mkdir /swapped && mount --bind /swapped /srv/app/db", "another disk is mounted at '/srv/app/db'");
     assert_eq!(agent.ok("ls -A /swapped; wc -l </inner/starts; touch /swapped/.ring-accept").unwrap(), "2");
     wait_status(control, "app", "running");
+
+    // The cluster knows nothing of the data of a namespace that is created again.
+    let mut again = app;
+    again["namespace"] = "again".into();
+    let has_message =
+        |text: &str| format!("timeout 60 sh -c 'until ring status again/app | grep -q \"{text}\"; do sleep 0.2; done'");
+    control.ok("ring rm test/app; ring namespace create again; ring namespace security again privileged").unwrap();
+    apply(control, [again.clone()]);
+    control.ok("ring deployment wait again/app && ring namespace delete again --all --yes").unwrap();
+    agent.ok("umount --lazy /srv/app/db && umount --lazy /srv/app/db").unwrap();
+    control.ok("ring namespace create again; ring namespace security again privileged").unwrap();
+    apply(control, [again]);
+    control.ok(&has_message("not mounted")).unwrap();
+    assert_eq!(agent.ok("ls -A /srv/app/db").unwrap(), "");
 }
 
 fn the_hint_of_an_accidental_init_brings_the_node_back(control: &Server) {

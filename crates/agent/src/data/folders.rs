@@ -12,7 +12,7 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload, now};
-use ring_types::{Kind, MountSpec, Permission, Specification, StartFailure, Timestamp};
+use ring_types::{DeploymentId, Kind, MountSpec, Permission, Specification, StartFailure, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::file::SavedValue;
@@ -42,6 +42,9 @@ struct KnownFolder {
     /// The disks that were mounted inside the folder.
     #[serde(default)]
     inner_disks: Vec<Disk>,
+    /// The version that has started last.
+    #[serde(default)]
+    deployment: Option<DeploymentId>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -77,9 +80,9 @@ impl Folders {
             let Some(point) = self.mount_points.find_missing(&volume.source).await else { continue };
             let last = self.known.lock().get(&key(&workload.spec, slot, volume)).map(|known| known.identity);
             let is_used = volume.is_data_folder() && workload.data.used.contains(&volume.destination);
-            // A user has given up the data of a known slot that is unused again. Its later starts find the same directory.
-            let starts_empty = last.is_some() && !is_used && volume.is_data_folder() && workload.spec.kind == Kind::Worker;
+            let starts_empty = self.starts_empty(workload, volume, &key(&workload.spec, slot, volume));
             let now = self.reader.resolve(Path::new(&volume.source)).await.ok().map(|folder| folder.identity);
+            // The starts after an empty one find the same directory.
             if !starts_empty && (last.is_none() || last != now) {
                 return Err(missing_disk(workload, volume, &point, is_used));
             }
@@ -129,8 +132,18 @@ impl Folders {
             let inner_disks = self.check_inner_disks(workload, volume, &volume.source).await?;
             found.push((volume.source.clone(), Folder { inner_disks, ..folder }));
         }
-        self.remember(found).await;
+        self.remember(found, Some(workload.deployment)).await;
         Ok(())
+    }
+
+    /// Whether a user has given up the data of a slot. Another version can also belong to a namespace that was created again.
+    fn starts_empty(&self, workload: &Workload, volume: &MountSpec, key: &str) -> bool {
+        let is_known =
+            self.known.lock().get(key).is_some_and(|known| known.deployment.is_none_or(|id| id == workload.deployment));
+        is_known
+            && volume.is_data_folder()
+            && workload.spec.kind == Kind::Worker
+            && !workload.data.used.contains(&volume.destination)
     }
 
     /// Two disks can swap their places at a boot, and only a user can tell that from a restored one.
@@ -148,7 +161,7 @@ impl Folders {
     async fn check_inner_disks(&self, workload: &Workload, volume: &MountSpec, key: &str) -> Result<Vec<Disk>, RuntimeError> {
         let is_used = volume.is_data_folder() && workload.data.used.contains(&volume.destination);
         let own = self.known.lock().get(key).map(|known| known.inner_disks.clone());
-        let starts_empty = own.is_some() && !is_used && volume.is_data_folder() && workload.spec.kind == Kind::Worker;
+        let starts_empty = self.starts_empty(workload, volume, key);
         let former = own.unwrap_or_else(|| self.inner_disks_of_others(&volume.source));
         let (mut absent, mut mounted) = (Vec::new(), Vec::new());
         for disk in former {
@@ -206,7 +219,7 @@ impl Folders {
                 found.push((key, folder));
             }
         }
-        self.remember(found).await;
+        self.remember(found, None).await;
     }
 
     /// Replaces an error about the missing path of a used folder. Its advice to create the path would start the program empty.
@@ -217,13 +230,13 @@ impl Folders {
         named.map_or(error, |volume| missing(workload, volume))
     }
 
-    async fn remember(&self, found: Vec<(String, Folder)>) {
+    async fn remember(&self, found: Vec<(String, Folder)>, deployment: Option<DeploymentId>) {
         if found.is_empty() {
             return;
         }
         for (key, Folder { identity, is_empty, disk, inner_disks, .. }) in found {
             let mut known = self.known.lock();
-            known.insert(key, KnownFolder { identity, used_at: now(), had_content: !is_empty, disk, inner_disks });
+            known.insert(key, KnownFolder { identity, used_at: now(), had_content: !is_empty, disk, inner_disks, deployment });
             if known.len() > MAX_FOLDERS
                 && let Some(oldest) = known.iter().min_by_key(|(_, folder)| folder.used_at).map(|(key, _)| key.clone())
             {
