@@ -66,6 +66,12 @@ async fn tested_version<'a>(
 ) -> Result<&'a Deployment, CliError> {
     let versions = || all.iter().filter(|one| one.name == name.as_str() && one.status != DeploymentStatus::Deleted);
     let hint = format!("apply these files there with --wait first: ring apply -n {from} --wait");
+    if all.is_empty() {
+        return Err(CliError::failed(
+            format!("namespace '{from}' has no deployments"),
+            "check its name with: ring namespace list",
+        ));
+    }
     let Some(current) = versions().find(|one| one.stands()) else {
         return Err(CliError::failed(format!("namespace '{from}' has no deployment '{name}'"), hint));
     };
