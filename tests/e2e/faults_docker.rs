@@ -57,12 +57,18 @@ fn a_job_outlives_a_restarted_daemon_with_live_restore() {
 }
 
 #[test]
-fn a_job_that_ends_while_its_daemon_is_dead_keeps_its_code() {
+fn a_job_that_ends_while_its_daemon_is_dead_gets_no_invented_code() {
     let Some(waiting) = GatedJob::start("live-killed", true) else { return };
     waiting.docker().kill9().unwrap();
     waiting.gate.open().unwrap();
     waiting.gate.wait_ended("seven").unwrap();
     waiting.docker().up().unwrap();
+    if waiting.docker_exit_code() == 255 {
+        // A new containerd 2 discards the result of the container. ring must not report this number as that of the program.
+        let ended = waiting.cluster.wait_final(&waiting.id).unwrap();
+        assert_eq!((&ended["status"], &ended["exit_status"]["code"]), (&json!("failed"), &Value::Null), "{ended}");
+        return assert_eq!(waiting.gate.starts("seven"), 1);
+    }
     assert_eq!(waiting.wait_same_exit_code()["exit_status"]["code"], 7);
 }
 

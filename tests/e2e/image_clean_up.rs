@@ -127,6 +127,8 @@ fn many_versions_never_fill_a_small_disk_and_foreign_images_stay() {
     let foreign = push(&lab, "web:foreign", MIB);
     docker.ok(["pull", &foreign]).unwrap();
     // An image needs about 5 MiB, so not even half of the versions fit.
+    // containerd keeps each layer twice.
+    let size = if docker.has_containerd_store() { MIB } else { 3 * MIB };
     let room = (versions * 2).max(28) * MIB;
     fs::write(disk.path().join("other"), vec![1; free_bytes(disk.path()).saturating_sub(room) as usize]).unwrap();
     let cluster = Cluster::in_lab_with(&lab, &["c1"], &["a1"], &Options::default()).unwrap();
@@ -138,7 +140,7 @@ fn many_versions_never_fill_a_small_disk_and_foreign_images_stay() {
                 cluster.agent(0).kill9().unwrap();
                 cluster.agent(0).start().unwrap();
             }
-            images.push(deploy(&cluster, &url, web("docker", &push(&lab, &format!("web:{version}"), 3 * MIB))));
+            images.push(deploy(&cluster, &url, web("docker", &push(&lab, &format!("web:{version}"), size))));
         }
     });
     assert!(least > 2 * MIB, "only {least} bytes were free");

@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
+use ring_testkit::cluster::Options;
 use ring_testkit::guide;
-use ring_testkit::lab::{Docker, IMAGE, Lab};
+use ring_testkit::lab::{Docker, DockerOptions, IMAGE, Lab};
 use ring_testkit::work::IN_TIME;
 use ring_testkit::{Cluster, RingCli, wait};
 use serde_json::{Value, json};
@@ -34,7 +35,10 @@ fn find_deployment(ring: &RingCli, name: &str) -> Value {
 
 /// Starts a lab with the images of the guide. Its directory has the manifests under the names in the guide.
 fn start(name: &str) -> Option<(Lab, Cluster)> {
-    let (lab, cluster) = lab_cluster::with_docker(name)?;
+    // The containerd store does not record that an image was built here, so it would need an answer of Docker Hub.
+    let options = DockerOptions { classic_store: true, ..DockerOptions::default() };
+    let builder = Lab::builder(name).docker_hosts(["a1", "a2"]).docker_options(options);
+    let (lab, cluster) = lab_cluster::start(builder, &["a1", "a2"], &Options::default())?;
     load_images(lab.docker("a1"), &["v1.2.3", "abc123"]);
     lab.docker("a1").copy_images(&["myapp"], lab.docker("a2")).unwrap();
     for (file, name) in [("migrate-v123", "migrate"), ("test", "test"), ("release", "release")] {

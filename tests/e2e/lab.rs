@@ -145,7 +145,8 @@ fn a_container_outlives_a_killed_daemon_with_live_restore() {
     std::fs::write(signal.join("go"), "").unwrap();
     wait::until(TIMEOUT, "the container's end without a daemon", || signal.join("gone").exists()).unwrap();
     docker.up().unwrap();
-    assert_eq!(docker.wait_container("job", TIMEOUT).unwrap(), 7);
+    // A new containerd 2 discards the result, and Docker then reports 255.
+    assert!([7, 255].contains(&docker.wait_container("job", TIMEOUT).unwrap()));
 }
 
 #[test]

@@ -92,7 +92,7 @@ impl Registry {
         let containers = docker.ok(["ps", "--quiet", "--no-trunc", "--filter", &filter]).unwrap();
         let digest = |container: &str| {
             let image = docker.ok(["inspect", "--format", "{{.Image}}", container]).unwrap();
-            let digests = docker.ok(["image", "inspect", "--format", "{{join .RepoDigests \" \"}}", &image]).unwrap();
+            let digests = docker.ok(["image", "inspect", "--format", "{{index .RepoDigests 0}}", &image]).unwrap();
             let (_, digest) = digests.split_once('@').unwrap_or_else(|| panic!("{image} has no digest: {digests}"));
             digest.to_owned()
         };

@@ -29,7 +29,7 @@ async fn check(daemon: &Daemon) {
     a_damaged_image_is_not_loaded(daemon).await;
     another_namespace_cannot_start_a_stored_image(daemon).await;
     an_entrypoint_replaces_that_of_the_image(daemon).await;
-    only_the_agent_runs_the_check_of_the_image(daemon).await;
+    either_the_agent_or_the_engine_runs_the_check_of_the_image(daemon).await;
     a_version_keeps_its_build(daemon).await;
 }
 
@@ -108,7 +108,7 @@ async fn an_entrypoint_replaces_that_of_the_image(daemon: &Daemon) {
     }
 }
 
-async fn only_the_agent_runs_the_check_of_the_image(daemon: &Daemon) {
+async fn either_the_agent_or_the_engine_runs_the_check_of_the_image(daemon: &Daemon) {
     let own = CheckSpec {
         kind: Probe::Image,
         interval: Span::ZERO,
@@ -120,14 +120,20 @@ async fn only_the_agent_runs_the_check_of_the_image(daemon: &Daemon) {
         start_period: Span::ZERO,
         start_interval: None,
     };
-    for (mut job, threshold) in [(stored(&Arc::new(image("two")), &[]), Some(5)), (workload(&["true"]), None)] {
+    let with_check = || stored(&Arc::new(image("two")), &[]);
+    for (mut job, min_healthy_time, threshold, of_engine) in [
+        (with_check(), Span::ZERO, Some(5), "[CMD /busybox true]"),
+        (with_check(), Span::seconds(1), Some(5), "[NONE]"),
+        (workload(&["true"]), Span::seconds(1), None, "[NONE]"),
+    ] {
+        let own = CheckSpec { min_healthy_time, ..own.clone() };
         Arc::make_mut(&mut job.spec).health_checks.push(own.clone());
         ring_runtime::conformance::launch(&daemon.runtime(), &job).await;
         let runtime = daemon.runtime();
         let check = runtime.image_check(job.instance).await.unwrap().and_then(|check| check.complete(&own));
         assert_eq!(check.map(|check| check.threshold), threshold);
         let id = daemon.docker(&["ps", "-aq", "--filter", &format!("label=ring_instance={}", job.instance)]);
-        assert_eq!(daemon.docker(&["inspect", "--format", "{{.Config.Healthcheck.Test}}", &id]), "[NONE]");
+        assert_eq!(daemon.docker(&["inspect", "--format", "{{.Config.Healthcheck.Test}}", &id]), of_engine);
         finish(&runtime, &job).await;
     }
 }

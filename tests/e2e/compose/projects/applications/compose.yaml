@@ -37,7 +37,7 @@ services:
       RABBITMQ_LOG_BASE: /tmp
       RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: +S 1 +sbwt none +sbwtdcpu none +sbwtdio none -rabbit loopback_users []
     volumes: ["queue:/var/lib/rabbitmq"]
-    healthcheck: {test: nc -z 127.0.0.1 5672, start_period: 5m, start_interval: 1s}
+    healthcheck: {test: "netstat -lnt | grep -q ':5672 '", start_period: 5m, start_interval: 1s}
   migrate:
     build: web
     command: [python3, manage.py, migrate]
