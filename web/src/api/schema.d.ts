@@ -86,6 +86,7 @@ export interface components {
         Backup: {
             content?: string | null;
             created_at: components["schemas"]["Timestamp"];
+            doubtful?: boolean;
             earlier?: boolean;
             id: string;
             mode?: components["schemas"]["BackupMode"] | null;
@@ -208,6 +209,7 @@ export interface components {
         };
         CommitImage: {
             digest: string;
+            from?: string | null;
             name: string;
             tag?: string | null;
         };
@@ -804,6 +806,7 @@ export interface components {
                 [key: string]: string | number | boolean | null;
             } | string[];
             cache_from?: (string | number | boolean)[];
+            cache_to?: (string | number | boolean)[];
             context?: string;
             dockerfile?: string;
             dockerfile_inline?: string | number | boolean;
@@ -956,6 +959,7 @@ export interface components {
             on_failure?: "restart" | "stop" | "alert";
             port?: number;
             readiness?: boolean;
+            start_interval?: string;
             start_period?: string;
             threshold?: number;
             timeout?: string;
@@ -1002,6 +1006,7 @@ export interface components {
             allow_from?: (string | number | boolean)[];
             mode?: "bridge" | "host";
             resolve?: "ready" | "stable";
+            round_robin?: boolean;
         };
         ManifestPlacement: {
             constraints?: string[];
@@ -1290,6 +1295,13 @@ export interface components {
         OnChange: "ignore" | "rollout";
         OnNodeLoss: "reschedule" | "wait" | "fail";
         OnReleaseFailure: "keep" | "rollback";
+        OneOffJob: {
+            id: components["schemas"]["Id"];
+            name: string;
+            release?: number | null;
+            revision: number;
+            warnings?: string[];
+        };
         Outdated: {
             configs: string[];
             deployment: string;
@@ -1581,6 +1593,21 @@ export interface components {
             p99_ms?: number | null;
             path?: string;
             requests_per_second: number;
+        };
+        RunFrom: {
+            command?: string[];
+            entrypoint?: string[] | null;
+            environment?: {
+                [key: string]: string;
+            };
+            memory?: components["schemas"]["Memory"] | null;
+            name?: string | null;
+            stdin?: boolean;
+            timeout?: components["schemas"]["Duration"] | null;
+            tty?: boolean;
+            volumes?: Record<string, unknown>[];
+            with_data?: boolean;
+            working_dir?: string | null;
         };
         RunOrigin: {
             manual: boolean;
