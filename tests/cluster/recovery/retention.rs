@@ -103,6 +103,7 @@ fn a_dump_that_hangs_ends_and_gives_way_to_a_restore() {
 
 #[test]
 fn a_script_that_hides_the_failure_of_its_dump_displaces_no_backup() {
+    const WHOLE: &str = r"printf -- '-- MySQL dump 10\n-- Dump completed\n'";
     let Some(shop) = Shop::start(1, json!({ "mode": "live" })) else { return };
     let script = shop.path("dump.sh");
     shop.apply(shop.database(json!({ "mode": "dump", "command": ["sh", script], "keep": { "last": 1 } }))).ok().unwrap();
@@ -116,6 +117,8 @@ fn a_script_that_hides_the_failure_of_its_dump_displaces_no_backup() {
         ("(echo refused >&2; exit 1) | gzip", "is empty (refused)"),
         (r"(printf -- '--\n-- PostgreSQL database dump\n'; seq 9000; exit 1) | gzip", "lacks the last line of pg_dump"),
         ("(seq 900; echo 'dump: error: lost' >&2; exit 1) | base64", "has printed an error (dump: error: lost)"),
+        (&format!("{WHOLE}; seq 900; echo 'dump: error: no such database' >&2"), "has printed an error"),
+        (WHOLE, "less than a tenth of the size"),
         ("(seq 10; echo cut >&2; exit 1) | base64", "less than half the size"),
         ("(echo refused >&2; exit 1) 2>&1 | gzip", "less than a tenth of the size"),
     ] {

@@ -51,7 +51,7 @@ pub(super) async fn start(
     Err(format!("no running instance of '{deployment}' mounts the volume: start it, or choose another mode").into())
 }
 
-/// Unless the content or the command confirms that the dump is complete, also returns its last error output, which can be empty.
+/// Unless the command confirms that the dump is complete, also returns its suspicious message, or an empty text.
 pub(super) fn store(
     job: &Job,
     session: ExecSession,
@@ -99,11 +99,14 @@ async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Resu
             ExecEvent::Exited(0) if has_output => {
                 let (complaint, is_confirmed) = (last_line(&errors), errors.trim_ascii_end().ends_with(CONFIRMATION.as_bytes()));
                 return match inspector.finish() {
-                    Ok(Completeness::Unknown) if !is_confirmed && reports_error(&errors) => Err(format!(
+                    Ok(_) if !is_confirmed && reports_error(&errors) => Err(format!(
                         "the dump command has printed an error{complaint}: check backup.command; if the dump is complete, let the \
                          command end with `&& echo {CONFIRMATION} >&2`"
                     )),
-                    Ok(found) => Ok((found == Completeness::Unknown && !is_confirmed).then_some(complaint)),
+                    Ok(_) if is_confirmed => Ok(None),
+                    // The last line proves only its own dump, and a script can write several.
+                    Ok(Completeness::Proven) => Ok(Some(String::new())),
+                    Ok(Completeness::Unknown) => Ok(Some(complaint)),
                     Err(lack) => Err(format!("the dump is incomplete, because {lack}{complaint}: check backup.command")),
                 };
             }
@@ -128,7 +131,9 @@ async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Resu
 /// Warnings and progress messages of database clients lack these words.
 fn reports_error(errors: &[u8]) -> bool {
     let text = String::from_utf8_lossy(errors).to_ascii_lowercase();
-    ["error:", "fatal:", "failed:"].iter().any(|word| text.contains(word))
+    // `mysqldump` reports an error and continues if its user may not read the tablespaces.
+    let mut lines = text.lines().filter(|line| !line.contains("trying to dump tablespaces"));
+    lines.any(|line| ["error:", "fatal:", "failed:"].iter().any(|word| line.contains(word)))
 }
 
 fn last_line(errors: &[u8]) -> String {
