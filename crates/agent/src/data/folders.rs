@@ -42,7 +42,7 @@ struct KnownFolder {
     /// The disks that were mounted inside the folder.
     #[serde(default)]
     inner_disks: Vec<Disk>,
-    /// The version that has started last.
+    /// The last version that has started or needed the data.
     #[serde(default)]
     deployment: Option<DeploymentId>,
 }
@@ -77,6 +77,9 @@ impl Folders {
     /// Fails if a folder is below the mount point of a missing disk. It precedes the creation of folders, which would fill that one.
     pub(crate) async fn check_disks(&self, workload: &Workload, slot: u32) -> Result<(), RuntimeError> {
         for volume in workload.spec.volumes.iter().filter(|volume| is_watched(volume)) {
+            if workload.data.used.contains(&volume.destination) {
+                self.note_successor(&key(&workload.spec, slot, volume), workload.deployment).await;
+            }
             let Some(point) = self.mount_points.find_missing(&volume.source).await else { continue };
             let last = self.known.lock().get(&key(&workload.spec, slot, volume)).map(|known| known.identity);
             let is_used = volume.is_data_folder() && workload.data.used.contains(&volume.destination);
@@ -134,6 +137,14 @@ impl Folders {
         }
         self.remember(found, Some(workload.deployment)).await;
         Ok(())
+    }
+
+    /// A version that needs the data continues the slot, even if it never starts.
+    async fn note_successor(&self, key: &str, id: DeploymentId) {
+        let is_new = self.known.lock().get_mut(key).is_some_and(|known| known.deployment.replace(id) != Some(id));
+        if is_new {
+            self.known.save().await;
+        }
     }
 
     /// Whether a user has given up the data of a slot. Another version can also belong to a namespace that was created again.
