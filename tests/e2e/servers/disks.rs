@@ -116,7 +116,8 @@ fn no_instance_starts_without_a_disk_inside_its_folder(control: &Server, agent: 
         |text: &str| format!("timeout 60 sh -c 'until ring status again/app | grep -q \"{text}\"; do sleep 0.2; done'");
     control.ok("ring rm test/app; ring namespace create again; ring namespace security again privileged").unwrap();
     apply(control, [again.clone()]);
-    control.ok("ring deployment wait again/app && ring namespace delete again --all --yes").unwrap();
+    let deleted = control.ok("ring deployment wait again/app && ring namespace delete again --all --yes 2>&1").unwrap();
+    assert!(deleted.contains(&format!("the folder /srv/app of app stays on {}", agent.name())), "{deleted}");
     agent.ok("umount --lazy /srv/app/db && umount --lazy /srv/app/db").unwrap();
     control.ok("ring namespace create again; ring namespace security again privileged").unwrap();
     apply(control, [again]);

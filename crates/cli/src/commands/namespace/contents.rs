@@ -6,7 +6,7 @@ use ring_api::client::Client;
 use ring_api::model::{Config, Deployment, Secret, Volume, VolumeStatus};
 use ring_api::query::DeploymentQuery;
 use ring_api::resource::Resource;
-use ring_types::{DeploymentStatus, Name, VolumeDriver};
+use ring_types::{DeploymentStatus, Name, Permission, VolumeDriver, VolumeKind};
 
 use crate::amounts::{counted, format_size};
 use crate::commands::apply::loaded::FullName;
@@ -14,7 +14,7 @@ use crate::commands::resource::StopTimeout;
 use crate::commands::stop_order;
 use crate::commands::token::confirm;
 use crate::error::CliError;
-use crate::output::{print_data, print_note};
+use crate::output::{print_data, print_note, print_warning};
 use crate::text::first_names;
 use crate::time::format_time;
 
@@ -47,6 +47,7 @@ pub(super) async fn delete(client: &Client, namespace: &str, yes: bool, stopping
     for volume in &volumes {
         print_note(&describe(volume, &statuses));
     }
+    deployments.iter().flat_map(describe_folders).collect::<BTreeSet<_>>().iter().for_each(|line| print_warning(line));
     if !yes && !confirm(&format!("delete namespace {namespace} with all its contents, including named and anonymous volumes?"))? {
         return Ok(false);
     }
@@ -74,6 +75,18 @@ fn describe(volume: &Volume, statuses: &[VolumeStatus]) -> String {
         volume.name,
         backup.map_or_else(|| "no backup".to_owned(), |at| format!("last backup {}", format_time(at)))
     )
+}
+
+fn describe_folders(one: &Deployment) -> impl Iterator<Item = String> {
+    let nodes: BTreeSet<_> = one.instances.iter().filter_map(|instance| instance.node.as_deref()).collect();
+    let place = if nodes.is_empty() { "its node".to_owned() } else { first_names(nodes.into_iter()) };
+    let folders = one.volumes.iter().filter(|mount| mount.kind == VolumeKind::Bind && mount.permission == Permission::ReadWrite);
+    folders.map(move |mount| {
+        let (path, name) = (&mount.source, &one.name);
+        format!(
+            "the folder {path} of {name} stays on {place}, but ring forgets that; set placement.nodes before you apply it again"
+        )
+    })
 }
 
 /// Dependents stop first, because a host folder keeps their last writes.
