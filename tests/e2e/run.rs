@@ -1,6 +1,6 @@
 //! Tests the options and the output of `ring run` with containers.
 
-use ring_testkit::lab::IMAGE;
+use ring_testkit::lab::{DockerOptions, IMAGE};
 use ring_testkit::workstation::{self, Workstation};
 use ring_testkit::{Cluster, Lab};
 
@@ -26,7 +26,9 @@ fn a_command_gets_its_entrypoint_folder_and_mounts() {
 
 #[test]
 fn output_is_exact_or_the_command_fails() {
-    let Some(lab) = Lab::builder("output").hosts(["c1"]).docker_hosts(["a1", workstation::HOST]).start_or_skip() else { return };
+    // The containerd store does not record that an image was loaded here, so it would need an answer of Docker Hub.
+    let builder = Lab::builder("output").docker_options(DockerOptions { classic_store: true, ..DockerOptions::default() });
+    let Some(lab) = builder.hosts(["c1"]).docker_hosts(["a1", workstation::HOST]).start_or_skip() else { return };
     let cluster = Cluster::in_lab(&lab, &["c1"], &["a1"]).unwrap();
     let laptop = Workstation::new(&lab, &cluster).unwrap();
     let folder = laptop.folder("dump").unwrap();

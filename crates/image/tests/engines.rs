@@ -120,7 +120,11 @@ async fn builds_and_pushes(station: &Workstation) {
     station.write("code", "22");
     assert_eq!(station.deploy(&build).await.sent_layers, 1);
     let built = station.engine.find("web:1").await.unwrap().unwrap();
-    assert_eq!(station.engine.origin("web:1", &built, None).await, ring_image::Origin::Host);
+    // The containerd store does not record the origin, and the lab has no Docker Hub to ask.
+    match station.engine.origin("web:1", &built, None).await {
+        ring_image::Origin::Unknown(_) => assert!(station.run("info").contains("io.containerd.snapshotter")),
+        origin => assert_eq!(origin, ring_image::Origin::Host),
+    }
     assert!(station.engine.find("web:2").await.unwrap().is_none());
     station.run("volume create shop_db");
     assert_eq!(station.engine.volumes().await.unwrap(), ["shop_db"]);
