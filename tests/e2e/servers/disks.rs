@@ -91,7 +91,7 @@ fn no_instance_uses_a_bare_mount_point(control: &Server, agent: &Server) {
 }
 
 fn no_instance_starts_without_a_disk_inside_its_folder(control: &Server, agent: &Server) {
-    agent.ok("mkdir -p /inner /srv/app/db && touch /srv/app/config && mount --bind /inner /srv/app/db").unwrap();
+    agent.ok("mkdir -p /inner /srv/app/db && touch /srv/app/config && mount --bind --make-private /inner /srv/app/db").unwrap();
     let mut app = work::worker("app", Runtime::Docker, "echo start >>/data/db/starts; exec sleep 9999");
     app["restart"] = json!({ "max_backoff": "2s" });
     app["stop_grace"] = "1s".into();
@@ -103,7 +103,7 @@ fn no_instance_starts_without_a_disk_inside_its_folder(control: &Server, agent: 
         wait_for(control, "app", problem, |worker| worker["message"].as_str().is_some_and(|text| text.contains(problem)));
     };
     restart_after("umount --lazy /srv/app/db", "not mounted at '/srv/app/db'");
-    assert_eq!(agent.ok("ls -A /srv/app/db; mount --bind /inner /srv/app/db").unwrap(), "");
+    assert_eq!(agent.ok("ls -A /srv/app/db; mount --bind --make-private /inner /srv/app/db").unwrap(), "");
     wait_status(control, "app", "running");
     restart_after("mkdir /swapped && mount --bind /swapped /srv/app/db", "another disk is mounted at '/srv/app/db'");
     assert_eq!(agent.ok("ls -A /swapped; wc -l </inner/starts; touch /swapped/.ring-accept").unwrap(), "2");
