@@ -341,8 +341,10 @@ fn both_forms_of_a_compose_check_have_its_timing() {
             let mut checks = Checks::new(&[check], Span::ZERO, None);
             assert_eq!(checks.next_wakeup(), Some(Span(delay)));
             assert!(!probe(&mut checks, delay, false).ready);
+            checks.finish_probe(0, Span(delay), Span(delay));
             assert_eq!(checks.next_wakeup(), Some(Span(2 * delay)));
             assert!(probe(&mut checks, 2 * delay, true).ready);
+            checks.finish_probe(0, Span(2 * delay), Span(2 * delay));
             assert_eq!(checks.next_wakeup(), Some(Span(2 * delay + interval.0)), "a success ends the start period");
         }
     }
