@@ -129,7 +129,11 @@ async fn builds_and_pushes(station: &Workstation) {
     station.run("volume create shop_db");
     assert_eq!(station.engine.volumes().await.unwrap(), ["shop_db"]);
 
-    let (red, blue) = (station.options("COPY . /app\nENV COLOUR=red"), station.options("ENV COLOUR=blue"));
+    let (red, mut blue) = (station.options("COPY . /app\nENV COLOUR=red"), station.options("ENV COLOUR=blue"));
+    // Only its tag finds a build in the containerd store, so the push fails if another build has moved it.
+    if station.run("info").contains("io.containerd.snapshotter") {
+        blue.tags = vec!["web:blue".into()];
+    }
     let pushed = tokio::join!(station.deploy(&red), station.deploy(&blue));
     assert!(station.config(&pushed.0).contains("=red") && station.config(&pushed.1).contains("=blue"));
     assert_eq!(station.deploy(&red).await.digest, pushed.0.digest);
