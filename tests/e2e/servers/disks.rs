@@ -106,6 +106,9 @@ fn no_instance_starts_without_a_disk_inside_its_folder(control: &Server, agent: 
     assert_eq!(agent.ok("ls -A /srv/app/db; mount --bind --make-private /inner /srv/app/db").unwrap(), "");
     wait_status(control, "app", "running");
     restart_after("mkdir /swapped && mount --bind /swapped /srv/app/db", "another disk is mounted at '/srv/app/db'");
+    control.ok("ring stop test/app && ring run --from test/app --with-data -d --name repair -- touch /data/db/repaired").unwrap();
+    wait_for(control, "repair", "the disk", |job| job["message"].as_str().is_some_and(|text| text.contains("another disk")));
+    control.ok("ring stop test/repair && ring start test/app").unwrap();
     assert_eq!(agent.ok("ls -A /swapped; wc -l </inner/starts; touch /swapped/.ring-accept").unwrap(), "2");
     wait_status(control, "app", "running");
 

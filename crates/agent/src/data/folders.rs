@@ -101,6 +101,7 @@ impl Folders {
             let key = key(&workload.spec, slot, volume);
             if !is_used && workload.spec.kind == Kind::Job {
                 self.check_inner_disks(workload, volume, &key).await?;
+                self.check_disks_of_source(workload, volume).await?;
                 continue;
             }
             let expected = self.known.lock().get(&key).filter(|_| is_used).map(|known| known.identity);
@@ -155,6 +156,28 @@ impl Folders {
             && volume.is_data_folder()
             && workload.spec.kind == Kind::Worker
             && !workload.data.used.contains(&volume.destination)
+    }
+
+    /// A job with the data of a deployment needs the same disks as that one.
+    async fn check_disks_of_source(&self, workload: &Workload, volume: &MountSpec) -> Result<(), RuntimeError> {
+        let Some(one_off) = &workload.spec.one_off else { return Ok(()) };
+        let source = Specification { name: one_off.source.clone(), ..Specification::clone(&workload.spec) };
+        let Some(known) = self.known.lock().get(&key(&source, 0, volume)).cloned() else { return Ok(()) };
+        let folder =
+            self.reader.resolve(Path::new(&volume.source)).await.map_err(|error| unreadable(workload, volume, &error))?;
+        for former in known.disk.iter().chain(&known.inner_disks) {
+            if !folder.disk.iter().chain(&folder.inner_disks).any(|disk| disk.has_replaced(former)) {
+                continue;
+            }
+            if !self.mount_points.is_accepted(&former.mount_point).await {
+                return Err(RuntimeError::new(
+                    RuntimeErrorKind::Start(StartFailure::FileSystem),
+                    other_disk(&former.mount_point),
+                ));
+            }
+            self.forget_disk(former);
+        }
+        Ok(())
     }
 
     /// Two disks can swap their places at a boot, and only a user can tell that from a restored one.
