@@ -236,3 +236,16 @@ async fn a_command_does_not_outlive_the_agent_that_ran_it() {
     }
     runtime.stop(job.instance, Span::seconds(10)).await.unwrap();
 }
+
+#[tokio::test]
+async fn a_command_ends_even_if_its_shim_is_stopped_during_the_start() {
+    let temp = tempfile::tempdir().unwrap();
+    let runtime = open(temp.path()).await;
+    let job = shell(FOREVER);
+    launch(&runtime, &job).await;
+    for _ in 0..50 {
+        let (.., code) = run(&runtime, job.instance, &["sh", "-c", "kill -TERM $PPID; exec sleep 30"]).await;
+        assert_eq!(code, 137, "143 is the code of a shim that has left its command behind");
+    }
+    runtime.stop(job.instance, Span::seconds(10)).await.unwrap();
+}

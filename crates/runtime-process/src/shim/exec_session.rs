@@ -56,10 +56,11 @@ async fn run_command(dir: &InstanceDir) -> io::Result<u8> {
     }
     enter_working_dir(&order.record, &dir.work())?;
     let _caught = (ignore_signals()?, STOPS.map(|number| signal(SignalKind::from_raw(number))));
-    let mut children = signal(SignalKind::child())?;
+    // The default action of SIGTERM would end the shim and leave the command, so the handler must exist before the command.
+    let signals = (signal(SignalKind::child())?, signal(SignalKind::terminate())?);
     let terminal = order.terminal.map(|size| terminal::open(size, order.record.user, order.record.group)).transpose()?;
     match start(dir, &order, terminal.as_ref().map(|(_, slave)| slave)) {
-        Ok(child) => watch(child, terminal.map(|(terminal, _)| terminal), frames, &mut children).await,
+        Ok(child) => watch(child, terminal.map(|(terminal, _)| terminal), frames, signals).await,
         Err(error) => {
             print_error(&format!("cannot execute '{}': {error}", order.command.first().map_or("", String::as_str)));
             Ok(exit_code(&error))
@@ -84,20 +85,24 @@ fn start(dir: &InstanceDir, order: &ExecOrder, terminal: Option<&OwnedFd>) -> io
     spawn_inside(&mut command, cgroup.as_ref(), order.record.priority)
 }
 
-async fn watch(mut child: Child, terminal: Option<Terminal>, frames: Receiver, children: &mut Signal) -> io::Result<u8> {
+async fn watch(
+    mut child: Child,
+    terminal: Option<Terminal>,
+    frames: Receiver,
+    (mut children, mut end): (Signal, Signal),
+) -> io::Result<u8> {
     let pid = Pid::from_child(&child);
-    let mut end = signal(SignalKind::terminate())?;
     let (keys, printing) = match terminal {
         Some(terminal) => (CommandInput::Terminal(terminal.clone()), Some(tokio::spawn(terminal.print()))),
         None => (pipe(&mut child)?, None),
     };
     let status = tokio::select! {
-        status = wait_for(pid, children) => status,
+        status = wait_for(pid, &mut children) => status,
         _ = end.recv() => None,
         // The agent has stopped, or the client has disconnected.
         () = forward_input(frames, keys) => None,
     };
-    orphans::kill_all(pid, None, children).await;
+    orphans::kill_all(pid, None, &mut children).await;
     if let Some(printing) = printing {
         let _ = timeout(DRAIN, printing).await;
     }
