@@ -1,6 +1,7 @@
 //! Tests private registries: all sources of credentials, wrong credentials, changed tags, and registries that do not respond.
 
 mod releases;
+mod shared_layers;
 
 use std::path::Path;
 

@@ -55,11 +55,9 @@ fn clamp(host: &mut HostConfig, processors: Option<i64>) {
 }
 
 async fn config_of(containers: &Containers, image: &str) -> Result<ImageConfig, RuntimeError> {
-    let response = containers.client.request(|docker| async move { docker.inspect_image(image).await }).await?;
-    let found = response.map_err(|error| {
+    crate::image::settings(containers, image).await?.map_err(|error| {
         containers.client.error(RuntimeErrorKind::Start(StartFailure::Create), &format!("cannot read image '{image}'"), &error)
-    })?;
-    Ok(found.config.unwrap_or_default())
+    })
 }
 
 /// Takes the missing part of the user from the image. An image without a user runs as root.

@@ -2,6 +2,7 @@
 
 mod answer;
 mod archive;
+mod inspect;
 mod load;
 mod pull;
 mod reference;
@@ -18,6 +19,7 @@ use ring_types::{PullPolicy, StartFailure};
 use crate::client::{Client, status};
 use crate::config::Engine;
 use crate::pulls::Pulls;
+pub(crate) use inspect::settings;
 pub(crate) use load::load;
 use pull::fetch;
 pub(crate) use reference::registry_of;
@@ -177,9 +179,9 @@ impl Images<'_> {
 
     async fn inspect(self, image: &str) -> Result<Option<ImageInspect>, RuntimeError> {
         let client = self.client;
-        match client.request(|docker| async move { docker.inspect_image(image).await }).await? {
+        match inspect::inspect(client, image).await? {
             Ok(found) => Ok(Some(found)),
-            Err(error) if is_absent(&error) => Ok(None),
+            Err(error) if status(&error) == Some(404) => Ok(None),
             // The reference is invalid, so no registry can have the image.
             Err(error) if status(&error) == Some(400) => {
                 Err(client.error(RuntimeErrorKind::Start(StartFailure::ImageNotFound), &format!("image '{image}'"), &error))
@@ -216,11 +218,6 @@ fn parse_image(engine: Engine, image: &str, found: ImageInspect) -> LocalImage {
         has_name: origin == ImageOrigin::Registry || is_digest(tag),
         id: found.id,
     }
-}
-
-/// The image store of containerd describes an image that lacks layers with an empty `RootFS`. Only a pull or a load completes it.
-fn is_absent(error: &bollard::errors::Error) -> bool {
-    status(error) == Some(404) || error.to_string().contains("missing field `Type`")
 }
 
 #[cfg(test)]

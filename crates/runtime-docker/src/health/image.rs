@@ -22,18 +22,17 @@ pub(crate) async fn attach(
         return Ok(());
     }
     let (client, image) = (&containers.client, body.image.as_deref().unwrap_or_default());
-    let request = client.request(|docker| async move {
-        let config = match client.engine() {
-            Engine::Docker => serde_json::to_value(docker.inspect_image(image).await?.config)?,
-            // The compatible API omits the check.
-            Engine::Podman => {
-                serde_json::from_slice(&libpod(client, Method::GET, &format!("images/{image}/json"), String::new()).await?)?
-            }
-        };
-        Ok::<_, Error>(serde_json::to_string(&ImageCheck::from_config(&config))?)
-    });
-    let check =
-        request.await?.map_err(|error| containers.failed(&format!("cannot read the health check of image '{image}'"), &error))?;
+    let config = match client.engine() {
+        Engine::Docker => crate::image::settings(containers, image).await?.and_then(|config| Ok(serde_json::to_value(config)?)),
+        // The compatible API omits the check.
+        Engine::Podman => {
+            let path = format!("images/{image}/json");
+            let answer = client.request(|_| libpod(client, Method::GET, &path, String::new())).await?;
+            answer.and_then(|bytes| Ok(serde_json::from_slice(&bytes)?))
+        }
+    };
+    let check = config.and_then(|config| Ok::<_, Error>(serde_json::to_string(&ImageCheck::from_config(&config))?));
+    let check = check.map_err(|error| containers.failed(&format!("cannot read the health check of image '{image}'"), &error))?;
     body.labels.get_or_insert_default().insert(LABEL.to_owned(), check);
     Ok(())
 }

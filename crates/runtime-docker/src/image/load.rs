@@ -26,7 +26,7 @@ pub(crate) async fn load(containers: &Containers, source: &ImageSource, tag: &st
     // Instances wait for each other instead of sharing one request, because a source ends with its instance.
     let lock = containers.loads.get(source.contents.digest.clone());
     let _held = lock.lock().await;
-    if containers.inspect_image(tag).await?.is_some() {
+    if is_complete(containers, tag).await? {
         return Ok(());
     }
     let present = present_layers(containers, source, tag).await?;
@@ -34,7 +34,7 @@ pub(crate) async fn load(containers: &Containers, source: &ImageSource, tag: &st
     // A layer may have been deleted since. containerd keeps a pulled layer compressed, so under another digest.
     let lacks_layers = match &answer {
         _ if present == 0 => false,
-        Ok(()) => containers.inspect_image(tag).await?.is_none(),
+        Ok(()) => !is_complete(containers, tag).await?,
         Err(error) => !names_full_disk(&error_message(error)),
     };
     if lacks_layers {
@@ -43,6 +43,11 @@ pub(crate) async fn load(containers: &Containers, source: &ImageSource, tag: &st
     }
     let kind = RuntimeErrorKind::Start(StartFailure::ImagePull);
     answer.map_err(|error| containers.client.error(kind, &format!("the engine cannot load the stored image '{tag}'"), &error))
+}
+
+/// After a load without some layers, the engine can have the tag but no usable image.
+async fn is_complete(containers: &Containers, tag: &str) -> Result<bool, RuntimeError> {
+    Ok(containers.inspect_image(tag).await?.is_some_and(|image| image.root_fs.is_some()))
 }
 
 /// The number of lowest layers that an image of the engine has in the same order. An engine reuses only those.

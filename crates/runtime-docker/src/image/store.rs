@@ -70,9 +70,9 @@ impl ImageStore for Containers {
 
 impl Containers {
     pub(super) async fn inspect_image(&self, reference: &str) -> Result<Option<ImageInspect>, RuntimeError> {
-        match self.client.request(|docker| async move { docker.inspect_image(reference).await }).await? {
+        match super::inspect::inspect(&self.client, reference).await? {
             Ok(found) => Ok(Some(found)),
-            Err(error) if super::is_absent(&error) => Ok(None),
+            Err(error) if status(&error) == Some(404) => Ok(None),
             Err(error) => Err(self.failed(&format!("cannot inspect image '{reference}'"), &error)),
         }
     }
