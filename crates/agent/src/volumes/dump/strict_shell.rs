@@ -1,5 +1,7 @@
 //! Keeps a shell from reporting an incomplete dump as a success.
 
+use super::CONFIRMATION;
+
 /// An engine closes the output soon after the shell has ended, although a background process still writes.
 const FINAL_WAIT: &str = "trap wait EXIT; ";
 
@@ -13,6 +15,10 @@ pub(super) fn wrap(mut command: Vec<String>) -> Vec<String> {
     let script = option.filter(|_| is_shell).and_then(|at| command.get_mut(at + 2));
     if let Some(script) = script.filter(|word| !word.starts_with('-')) {
         script.insert_str(0, FINAL_WAIT);
+        // `pg_dump; echo dump complete` would otherwise confirm a failed dump.
+        if script.contains(CONFIRMATION) {
+            script.insert_str(0, "set -e; ");
+        }
         if script.replace("||", "").contains('|') {
             *script = with_pipefail(script);
         }
@@ -49,6 +55,9 @@ mod tests {
                 ("-c", r#"echo 'a  $b' "it's" "$0" "$1" | cat"#, "a  $b it's name an argument\n", 0),
                 ("-ec", "false; echo late | cat", "", 1),
                 ("-c", "set +o pipefail; false | echo accepted", "accepted\n", 0),
+                ("-c", "(exit 5); echo dump complete", "", 5),
+                ("-c", "false | cat\necho dump complete", "", 1),
+                ("-c", "false || true; echo dump complete", "dump complete\n", 0),
                 ("-c", "echo rest & exit 4", "rest\n", 4),
             ] {
                 let command = wrap([shell, options, script, "name", "an argument"].map(str::to_owned).into());
