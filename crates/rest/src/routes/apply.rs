@@ -112,6 +112,8 @@ async fn apply_deployments(
     for (warnings, entry) in join_all(checks.collect::<Vec<_>>()).await.into_iter().zip(&mut manifest.deployments) {
         entry.warnings.extend(warnings);
     }
+    let is_partial = release.as_ref().is_some_and(|release| release.partial);
+    let hide_omitted = |applied| release::without_omitted(applied, is_partial);
     let build =
         |state: &State| command((&app.secret, app.rollout_deadline), state, &request, (&manifest, release.as_ref()), flags);
     if dry_run {
@@ -121,6 +123,7 @@ async fn apply_deployments(
         let planned = tokio::task::spawn_blocking(move || plan::plan(&view.state, &manifest, &request, command));
         let mut plan = planned.await.map_err(ApiError::internal)??;
         (plan.reruns, plan.complete_apply) = (rerun, complete_apply);
+        plan.release = plan.release.map(hide_omitted);
         return Ok(Json(ApplyAnswer::Planned(plan)));
     }
     let done = app.commit_sealed(&request, &view.state, build).await?;
@@ -139,8 +142,9 @@ async fn apply_deployments(
         applied.outdated = outdated::outdated(&manifest, &after);
         add_data_warnings(&mut applied.deployments, &manifest, (&view.state, &after));
         restarts::restart(&app, &request, (&manifest, &after), &mut applied.deployments).await?;
-        details.release =
-            released.map(|(target, outcome)| applied_release((&view.state, &after), (&target.namespace, &target.name), outcome));
+        details.release = released
+            .map(|(target, outcome)| applied_release((&view.state, &after), (&target.namespace, &target.name), outcome))
+            .map(hide_omitted);
     }
     Ok(Json(ApplyAnswer::Applied(details)))
 }

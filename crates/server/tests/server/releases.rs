@@ -6,7 +6,7 @@ mod rollback;
 use reqwest::Method;
 use ring_api::client::ApplyOptions;
 use ring_api::model::{ReleaseChange, ReleaseEffect};
-use ring_state::ReleaseCommand;
+use ring_state::{EndRelease, ReleaseCommand};
 use ring_types::{Name, ReleaseStatus, RequestId};
 use serde_json::{Value, json};
 
@@ -144,5 +144,25 @@ async fn a_plan_and_a_diff_show_members_that_left() {
     let first = client.release_diff("ns", "shop", None, Some(1)).await.unwrap();
     let effects: Vec<_> = first.changes.iter().map(|change| change.effect).collect();
     assert_eq!((first.from, effects), (0, vec![ReleaseEffect::Added; 3]));
+    control.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_service_leaves_with_a_partial_apply_after_an_unsuccessful_first_release() {
+    let control = TestControlNode::first().await;
+    let admin = control.admin().await;
+    admin.post("/deployments", &shop("1")).await.expect(200);
+    let key =
+        control.store.read().await.unwrap().newest_release(&Name::new("ns").unwrap(), &Name::new("shop").unwrap()).unwrap().key();
+    let end = EndRelease { release: key, status: ReleaseStatus::Failed, message: String::new(), member: None, id_seed: None };
+    control.store.propose(RequestId::NONE, ReleaseCommand::End(end).into()).await.unwrap();
+    let mut next = shop("2");
+    next["deployments"].as_object_mut().unwrap().remove("migrate");
+    let mut options = ApplyOptions::default();
+    let complete = admin.client().plan_with(&next, &["web"], &options).await.unwrap();
+    assert_eq!(summary(&complete.release.unwrap().left), ["migrate kept"]);
+    options.partial = true;
+    assert_eq!(admin.client().plan_with(&next, &["web"], &options).await.unwrap().release.unwrap().left, []);
+    assert_eq!(admin.client().apply_with(&next, &["web"], &options).await.unwrap().release.unwrap().left, []);
     control.stop().await;
 }

@@ -1,6 +1,7 @@
 //! The options of an apply that concern its release.
 
 use ring_api::manifest::ParsedManifest;
+use ring_api::model::AppliedRelease;
 use ring_api::query::{self, QueryError};
 use ring_state::{ReleaseTarget, State, limits};
 use ring_types::{Feature, OnReleaseFailure, ReleasePolicy, Span};
@@ -85,4 +86,10 @@ impl ReleaseOptions {
         }
         Ok(())
     }
+}
+
+/// The services that a partial manifest omits have not left it, even if no successful release has them.
+pub(super) fn without_omitted(mut applied: AppliedRelease, is_partial: bool) -> AppliedRelease {
+    applied.left.retain(|_| !is_partial);
+    applied
 }
