@@ -1,4 +1,4 @@
-//! Tests that no process of a probe remains after its timeout, also if the first process of the container reaps no children.
+//! Tests that an ended probe or command leaves no process to the first process of the container.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use crate::common::{Daemon, workload};
 use futures::StreamExt;
 use ring_runtime::conformance::{exec, launch};
-use ring_runtime::{Runtime, Workload};
+use ring_runtime::{ExecRequest, Runtime, Workload};
 use ring_types::{CheckAction, CheckSpec, Probe, Span};
 
 /// Probes that never end in time.
@@ -70,6 +70,28 @@ async fn the_probes_of_the_agent_end_in_docker_and_podman() {
             drop(session);
             expect_only_first_process(&runtime, &worker, script).await;
         }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn postgresql_adopts_no_process_of_an_abandoned_command() {
+    for start in [Daemon::get, Daemon::podman] {
+        let Some(daemon) = start() else { continue };
+        let runtime = daemon.runtime();
+        // The first process has the name of PostgreSQL, and keeps each adopted process as a zombie.
+        let worker = workload(&["sh", "-c", "echo '#!/bin/tail -f' >/postgres; busybox chmod +x /postgres; exec /postgres"]);
+        launch(&runtime, &worker).await;
+        for script in HANGING.into_iter().chain(["sleep 500 | cat; : >/continued"]) {
+            let command = ["sh", "-c", script].map(str::to_owned).into();
+            let session = runtime.exec(worker.instance, ExecRequest { command, ..ExecRequest::default() }).await.unwrap();
+            wait_for_processes(&runtime, &worker, script, |names| names.contains("(sleep)") && names.contains("(postgres)"))
+                .await;
+            drop(session);
+            wait_for_processes(&runtime, &worker, script, |names| names == "(postgres)\n").await;
+        }
+        assert_eq!(exec::run(&runtime, worker.instance, &["ls", "/continued"]).await.2, 1);
+        runtime.stop(worker.instance, Span::ZERO).await.unwrap();
+        runtime.remove(worker.instance).await.unwrap();
     }
 }
 
