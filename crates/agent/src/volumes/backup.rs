@@ -55,11 +55,11 @@ pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), re
             tags.push(StoredBackup::DOUBTFUL.to_owned());
             let small = repository.commit(draft, &tags)?;
             return Err(format!(
-                "dump {:.8} has less than {part} the size of {:.8}{complaint}: check backup.command; if the data has shrunk, let \
-                 the command end with `&& echo {} >&2`",
+                "dump {:.8} has less than {part} the size of {:.8}{complaint}: check backup.command; if the data has shrunk, \
+                 {} for one backup",
                 small.id,
                 last.id,
-                dump::CONFIRMATION
+                dump::how_to_confirm()
             )
             .into());
         }

@@ -19,7 +19,7 @@ use super::job::{Job, POLL_INTERVAL};
 use super::pipe::{self, Feed};
 
 /// With this last line of its error output, a command vouches for its dump.
-pub(super) const CONFIRMATION: &str = "dump complete";
+const CONFIRMATION: &str = "dump complete";
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// The last bytes of standard error that stay in memory.
 const KEPT_BYTES: usize = 4096;
@@ -97,11 +97,12 @@ async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Resu
                 errors.drain(..errors.len().saturating_sub(KEPT_BYTES));
             }
             ExecEvent::Exited(0) if has_output => {
-                let (complaint, is_confirmed) = (last_line(&errors), errors.trim_ascii_end().ends_with(CONFIRMATION.as_bytes()));
+                let (complaint, is_confirmed) =
+                    (main_message(&errors), errors.trim_ascii_end().ends_with(CONFIRMATION.as_bytes()));
                 return match inspector.finish() {
-                    Ok(_) if !is_confirmed && reports_error(&errors) => Err(format!(
-                        "the dump command has printed an error{complaint}: check backup.command; if the dump is complete, let the \
-                         command end with `&& echo {CONFIRMATION} >&2`"
+                    Ok(_) if !is_confirmed && String::from_utf8_lossy(&errors).lines().any(reports_error) => Err(format!(
+                        "the dump command has printed an error{complaint}: check backup.command; if the dump is complete, {}",
+                        how_to_confirm()
                     )),
                     Ok(_) if is_confirmed => Ok(None),
                     // The last line proves only its own dump, and a script can write several.
@@ -120,7 +121,7 @@ async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Resu
                 let empty = if code == 0 { " and no output" } else { "" };
                 return Err(format!(
                     "the dump command exited with code {code}{empty}{}: check backup.command",
-                    last_line(&errors)
+                    main_message(&errors)
                 ));
             }
         }
@@ -128,17 +129,23 @@ async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Resu
     Err("the dump broke off without an exit code: start the backup again".into())
 }
 
-/// Warnings and progress messages of database clients lack these words.
-fn reports_error(errors: &[u8]) -> bool {
-    let text = String::from_utf8_lossy(errors).to_ascii_lowercase();
-    // `mysqldump` reports an error and continues if its user may not read the tablespaces.
-    let mut lines = text.lines().filter(|line| !line.contains("trying to dump tablespaces"));
-    lines.any(|line| ["error:", "fatal:", "failed:"].iter().any(|word| line.contains(word)))
+pub(super) fn how_to_confirm() -> String {
+    format!("write it as [sh, -c, 'COMMAND && echo {CONFIRMATION} >&2']")
 }
 
-fn last_line(errors: &[u8]) -> String {
+/// Warnings and progress messages of database clients lack these words.
+fn reports_error(line: &str) -> bool {
+    let line = line.to_ascii_lowercase();
+    // `mysqldump` reports an error and continues if its user may not read the tablespaces.
+    !line.contains("trying to dump tablespaces") && ["error:", "fatal:", "failed:"].iter().any(|word| line.contains(word))
+}
+
+/// The first error, or else the last line.
+fn main_message(errors: &[u8]) -> String {
     let text = String::from_utf8_lossy(errors);
-    let Some(line) = text.trim().lines().next_back() else { return String::new() };
+    let Some(line) = text.lines().find(|line| reports_error(line)).or(text.trim().lines().next_back()) else {
+        return String::new();
+    };
     format!(" ({})", line.trim().replace(char::is_control, " ").chars().take(SHOWN_CHARS).collect::<String>())
 }
 
@@ -148,8 +155,9 @@ mod tests {
 
     #[test]
     fn an_error_shows_one_short_line() {
-        assert_eq!(last_line(b" \n"), "");
-        assert_eq!(last_line(b"first\nno\x1bdatabase\r\n\n"), " (no database)");
-        assert_eq!(last_line("ä".repeat(300).as_bytes()), format!(" ({})", "ä".repeat(200)));
+        assert_eq!(main_message(b" \n"), "");
+        assert_eq!(main_message(b"reading\nerror: too many arguments\nhint: try --help\n"), " (error: too many arguments)");
+        assert_eq!(main_message(b"first\nno\x1bdatabase\r\n\n"), " (no database)");
+        assert_eq!(main_message("ä".repeat(300).as_bytes()), format!(" ({})", "ä".repeat(200)));
     }
 }

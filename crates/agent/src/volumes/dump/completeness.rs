@@ -107,10 +107,21 @@ impl Marks {
     fn judge(&self) -> Result<Completeness, String> {
         match self.open.iter().find(|(_, open)| *open > 0) {
             _ if self.bytes == 0 => Err("its compressed data is empty".to_owned()),
+            _ if self.has_messages() => {
+                Err("it contains messages of its program, so it cannot be loaded; remove `2>&1`".to_owned())
+            }
             Some((format, _)) => Err(format!("it lacks the last line of {}", FORMATS[*format].0)),
             None if self.open.is_empty() => self.damage().map_or(Ok(Completeness::Unknown), |cause| Err(cause.to_owned())),
             None => Ok(Completeness::Proven),
         }
+    }
+
+    /// Only the first and the last line count, because a row can have any text.
+    fn has_messages(&self) -> bool {
+        let last_line = self.window.trim_ascii_end().rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
+        let is_message =
+            |line: &[u8], program: &str| line.strip_prefix(program.as_bytes()).is_some_and(|rest| rest.starts_with(b": "));
+        FORMATS.iter().any(|(program, ..)| is_message(&self.first, program) || is_message(last_line, program))
     }
 
     fn damage(&self) -> Option<&'static str> {
@@ -121,9 +132,7 @@ impl Marks {
             let is_whole = self.window[..self.window.len() - text].ends_with(ARCHIVE_END);
             return (!is_whole).then_some("its archive breaks off");
         }
-        let has_messages = self.first.starts_with(b"pg_dump: ") && self.window.contains(&0);
-        let is_mixed = has_messages || Finder::new(PG_ARCHIVE).find(&self.first).is_some();
-        is_mixed.then_some("other output precedes the archive of pg_dump")
+        Finder::new(PG_ARCHIVE).find(&self.first).map(|_| "other output precedes the archive of pg_dump")
     }
 }
 
@@ -190,6 +199,9 @@ mod tests {
             (format!("pg_dump: reading{rows}PGDMP\x01\0\0\0\0\0"), None),
             (format!("{:257}ustar{rows}{}", "", "\0".repeat(1024)), Some(Unknown)),
             (format!("{:257}ustar{rows}", ""), None),
+            (format!("pg_dump: last built-in OID is 16383\n{whole}"), None),
+            (format!("{whole}pg_dump: error: database \"other\" does not exist\n"), None),
+            (format!("mysqldump: [Warning] insecure\n{mysql}-- Dump completed\n"), None),
             (cut, None),
             (mysql, None),
         ] {
