@@ -24,7 +24,12 @@ services:
       cache_to: ['type=local,dest=../cache']
     depends_on: [db]
     ports: ['127.0.0.1:${PORT}2:80']
-  mail: {<<: *service, build: {context: ., dockerfile: Dockerfile}}
+  migrate: {build: {context: ., dockerfile: Dockerfile}, command: cat /word}
+  mail:
+    <<: *service
+    build: {context: ., dockerfile: Dockerfile}
+    volumes: [/spool]
+    depends_on: {migrate: {condition: service_completed_successfully}}
 volumes: {rows: {}}
 ";
 
@@ -59,6 +64,13 @@ fn single_services_are_tested_in_staging_and_promoted() {
     assert_eq!(ok("ring exec staging/web -- cat /site /run/secrets/key"), "oneone");
     assert!(shell("ring apply -n staging wep").error().unwrap().contains("wep"));
 
+    ok("ring apply -n staging --wait; ring release rollback shop -n staging --wait");
+    let undone = shell("PORT=900 ring apply -n production --images-from staging").error().unwrap();
+    assert!(undone.contains("staging/migrate is not tested: a rollback has undone its release"), "{undone}");
+    ok("echo one >word; ring apply -n staging --wait");
+    assert!(shell("ring run --from staging/mail --with-data -- true").error().unwrap().contains("-v /spool"));
+    ok("ring run --from staging/mail --with-data -v /spool -- touch /spool/new");
+
     a_promotion_needs_both_namespaces_and_no_engine(&shell);
     assert_eq!(words("production"), "one one");
 
@@ -66,6 +78,7 @@ fn single_services_are_tested_in_staging_and_promoted() {
     assert!(shell("ring namespace delete staging").error().unwrap().contains("--all"));
     let asked = shell("ring namespace delete staging --all");
     assert!(!asked.success() && asked.stderr.contains("volume rows"), "{asked:?}");
+    assert!(asked.stderr.contains("anonymous volume at /spool of mail"), "{asked:?}");
     ok("ring exec staging/db -- ls /rows/1; ring namespace delete staging --all --yes");
     assert!(!ok("ring namespace list; ring volume list").contains("staging"));
     ok("ring node prune; ring deployment restart production/web --wait");

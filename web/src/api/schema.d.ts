@@ -433,6 +433,7 @@ export interface components {
             volumes?: components["schemas"]["Mount"][];
         };
         DeploymentDetails: components["schemas"]["Deployment"] & {
+            anonymous_volumes?: string[];
             manifest?: components["schemas"]["ManifestDeployment"] | null;
             previous?: components["schemas"]["PreviousVersion"] | null;
             release?: string | null;

@@ -257,6 +257,9 @@ pub struct DeploymentDetails {
     /// The version that a rollback starts, unless an update runs or has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous: Option<PreviousVersion>,
+    /// The paths of the anonymous volumes that instances have reported, including those of the image.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub anonymous_volumes: Vec<String>,
     /// Absent below cluster version 6, and for a job that has ended before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<Verdict>,
@@ -281,7 +284,7 @@ struct ManifestDeployment {}
 impl DeploymentDetails {
     /// Combines both parts.
     pub const fn new(deployment: Deployment, manifest: Option<serde_json::Map<String, serde_json::Value>>) -> Self {
-        Self { deployment, manifest, release: None, previous: None, verdict: None }
+        Self { deployment, manifest, release: None, previous: None, anonymous_volumes: Vec::new(), verdict: None }
     }
 }
 

@@ -103,7 +103,10 @@ fn check_options(source: &Deployment, own: &Specification, options: OneOffOption
     if let Some(path) = anonymous_paths(source, own).next().filter(|_| options.with_data) {
         return refuse(
             "with_data",
-            format!("no job can mount the anonymous volume at {path}: use ring exec, or name the volume"),
+            format!(
+                "no job can mount the anonymous volume at {path}: add `-v {path}` to give the job an empty one, or use ring exec \
+                 while the deployment runs"
+            ),
         );
     }
     Ok(())

@@ -81,6 +81,7 @@ pub(crate) fn deployment_details(state: &State, found: &Deployment) -> model::De
     let mut details = model::DeploymentDetails::new(deployment(state, found), to_manifest(&found.spec).as_object().cloned());
     details.release = found.membership.release.as_ref().map(ToString::to_string);
     details.previous = previous_version(found);
+    details.anonymous_volumes.clone_from(&found.anonymous_volumes);
     details.verdict = verdict(found);
     details
 }

@@ -6,7 +6,7 @@ use ring_api::client::Client;
 use ring_api::model::{Config, Deployment, Secret, Volume, VolumeStatus};
 use ring_api::query::DeploymentQuery;
 use ring_api::resource::Resource;
-use ring_types::{DeploymentStatus, Name, Permission, VolumeDriver, VolumeKind};
+use ring_types::{DeploymentStatus, Kind, Name, Permission, VolumeDriver, VolumeKind};
 
 use crate::amounts::{counted, format_size};
 use crate::commands::apply::loaded::FullName;
@@ -47,6 +47,8 @@ pub(super) async fn delete(client: &Client, namespace: &str, yes: bool, stopping
     for volume in &volumes {
         print_note(&describe(volume, &statuses));
     }
+    let workers = deployments.iter().filter(|one| one.kind == Kind::Worker);
+    describe_anonymous(client, workers).await?.iter().for_each(|line| print_note(line));
     deployments.iter().flat_map(describe_folders).collect::<BTreeSet<_>>().iter().for_each(|line| print_warning(line));
     if !yes && !confirm(&format!("delete namespace {namespace} with all its contents, including named and anonymous volumes?"))? {
         return Ok(false);
@@ -75,6 +77,18 @@ fn describe(volume: &Volume, statuses: &[VolumeStatus]) -> String {
         volume.name,
         backup.map_or_else(|| "no backup".to_owned(), |at| format!("last backup {}", format_time(at)))
     )
+}
+
+async fn describe_anonymous(client: &Client, workers: impl Iterator<Item = &Deployment>) -> Result<BTreeSet<String>, CliError> {
+    let mut lines = BTreeSet::new();
+    for worker in workers {
+        let paths = match client.deployment_details(worker.id).await {
+            Err(error) if error.status() == Some(404) => continue,
+            details => details?.anonymous_volumes,
+        };
+        lines.extend(paths.iter().map(|path| format!("  anonymous volume at {path} of {}: no backup", worker.name)));
+    }
+    Ok(lines)
 }
 
 fn describe_folders(one: &Deployment) -> impl Iterator<Item = String> {

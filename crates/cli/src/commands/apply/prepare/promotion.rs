@@ -4,7 +4,7 @@ use ring_api::client::Client;
 use ring_api::model::{CommitImage, Deployment, Phase, RolloutPhase};
 use ring_api::query::DeploymentQuery;
 use ring_types::image::StoredRef;
-use ring_types::{DeploymentStatus, Name, RuntimeKind, Specification};
+use ring_types::{DeploymentStatus, Kind, Name, RuntimeKind, Specification};
 
 use super::deployed::Deployed;
 use crate::commands::apply::loaded::{FullName, LoadedManifest};
@@ -76,13 +76,23 @@ async fn tested_version<'a>(
         return Err(CliError::failed(format!("namespace '{from}' has no deployment '{name}'"), hint));
     };
     let has_failed = versions().any(|one| one.rollout == Some(RolloutPhase::Failed) && one.created_at > current.created_at);
-    let verdict = client.deployment_details(current.id).await?.verdict;
-    let problem = match verdict {
+    let details = client.deployment_details(current.id).await?;
+    let problem = match details.verdict {
+        _ if is_undone_job(client, current, details.release.as_deref()).await? => "a rollback has undone its release",
         _ if has_failed => "its last update has failed",
         Some(verdict) if verdict.phase == Phase::Done => return Ok(current),
         _ => current.message.as_deref().filter(|text| !text.is_empty()).unwrap_or("it has neither become ready nor completed"),
     };
     Err(CliError::failed(format!("the image of {from}/{name} is not tested: {problem}"), hint))
+}
+
+/// A rollback runs no job, so the job of the undone release stays.
+async fn is_undone_job(client: &Client, job: &Deployment, release: Option<&str>) -> Result<bool, CliError> {
+    if job.kind != Kind::Job || release.is_none() {
+        return Ok(false);
+    }
+    let newest = client.releases(Some(&job.namespace), release).await?.into_iter().max_by_key(|release| release.number);
+    Ok(newest.is_some_and(|release| release.members.iter().any(|member| member.name == job.name && member.image != job.image)))
 }
 
 /// Whether the tested deployment comes from the same `image`, also through a push of a local image or an earlier promotion.
