@@ -49,6 +49,7 @@ mod network;
 mod other_nodes;
 mod outages;
 mod ports;
+mod postgres;
 mod prepare;
 mod probe;
 mod process;
