@@ -1,6 +1,7 @@
 //! Tests with clusters of real processes on loopback. They use the process runtime, and need neither root nor Docker.
 
 mod address_change;
+mod alerts;
 mod api;
 mod autoscaling;
 mod backup;
@@ -28,6 +29,7 @@ mod memory;
 mod mounted_files;
 pub(crate) mod one_off;
 mod otlp_receiver;
+mod outages;
 mod outdated_copy;
 mod parallel_jobs;
 mod pipeline_inputs;

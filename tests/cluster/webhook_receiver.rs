@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
@@ -31,6 +32,26 @@ impl WebhookReceiver {
                 let _gone = client.write_all(b"HTTP/1.1 204 No Content\r\nconnection: close\r\n\r\n");
             }
         })
+    }
+
+    /// Starts a receiver that rejects all requests while `is_down`, and otherwise a body without this text field.
+    pub(crate) fn chat(field: &'static str, is_down: &Arc<AtomicBool>) -> Self {
+        let is_down = Arc::clone(is_down);
+        Self::new(move |mut client, seen| {
+            let Some(mut request) = read_request(&mut client) else { return };
+            let text = request.body[field].as_str().filter(|text| text.len() <= 2000 && !is_down.load(Ordering::Relaxed));
+            let status = if text.is_some() { "200 OK" } else { "400 Bad Request" };
+            if let Some(text) = text {
+                request.raw = text.into();
+                seen.lock().unwrap().push(request);
+            }
+            let _gone = write!(client, "HTTP/1.1 {status}\r\nconnection: close\r\n\r\n");
+        })
+    }
+
+    /// Returns the bodies of all accepted requests, or the texts of a chat.
+    pub(crate) fn texts(&self) -> Vec<String> {
+        self.requests.lock().unwrap().iter().map(|seen| String::from_utf8_lossy(&seen.raw).into_owned()).collect()
     }
 
     /// Starts a receiver that reads each request and never replies.
@@ -103,8 +124,9 @@ fn read_request(client: &mut TcpStream) -> Option<ReceivedRequest> {
             lines.find(|(found, _)| found.eq_ignore_ascii_case(name)).map(|(_, value)| value.to_owned())
         };
         let raw = &bytes[end + 4..];
-        if raw.len() >= header("content-length")?.parse().ok()? {
-            let (signature, body) = (header("x-ring-signature")?, serde_json::from_slice(raw).ok()?);
+        if raw.len() >= header("content-length").map_or(Some(0), |length| length.parse().ok())? {
+            let (signature, body) =
+                (header("x-ring-signature").unwrap_or_default(), serde_json::from_slice(raw).unwrap_or_default());
             return Some(ReceivedRequest { signature, raw: raw.to_vec(), body });
         }
     }

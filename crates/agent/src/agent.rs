@@ -23,6 +23,7 @@ use crate::drain_on_stop::DrainOnStop;
 use crate::error::AgentError;
 use crate::export::{Collector, Export};
 use crate::freezer::Freezer;
+use crate::history::{self, UsageHistory};
 use crate::host_usage::{self, HostHistory};
 use crate::ingress::HostIngress;
 use crate::instances::Instances;
@@ -102,10 +103,7 @@ impl Agent {
             let (runtime, instances, context) = (Arc::clone(runtime), Arc::clone(&instances), Arc::clone(&context));
             parts.spawn(async move { watch_runtime(&runtime, &instances, &context).await });
         }
-        let counting = Arc::clone(&context);
-        parts.spawn(async move { counting.ingress.read_traffic().await });
-        parts.spawn(usage::measure_periodically(Arc::clone(&context), Arc::clone(&instances)));
-        parts.spawn(host_usage::measure_periodically(Arc::clone(&context)));
+        spawn_measurements(&mut parts, &context, &instances);
         parts.spawn(crate::disk::run(Arc::clone(&context), Arc::clone(&instances)));
         parts.spawn(uploads::cleaner::run(Arc::clone(&context), Arc::clone(&instances)));
         parts.spawn(maintain_logs(Arc::clone(&context), Arc::clone(&instances)));
@@ -114,7 +112,7 @@ impl Agent {
             let instances = Arc::clone(&instances);
             parts.spawn(export.run(move |instance| instances.contains(instance)));
         }
-        let all = Arc::clone(&instances);
+        let (all, history) = (Arc::clone(&instances), Arc::clone(&context.history));
         let (drain_context, drain) = (Arc::clone(&context), config.drain_on_stop);
         parts.spawn(async move { run_sessions(config, context, all, (connection, reports)).await });
         let stop_requested = async {
@@ -136,12 +134,21 @@ impl Agent {
         parts.shutdown().await;
         freezer.wait_for_thaws().await;
         instances.stop().await;
+        let _ = tokio::task::spawn_blocking(move || history.save(None)).await;
         if let Some(export) = export {
             export.save().await;
         }
         tracing::info!(running = instances.running().len(), "agent stopped");
         result
     }
+}
+
+fn spawn_measurements(parts: &mut JoinSet<String>, context: &Arc<Context>, instances: &Arc<Instances>) {
+    let counting = Arc::clone(context);
+    parts.spawn(async move { counting.ingress.read_traffic(&counting.history).await });
+    parts.spawn(usage::measure_periodically(Arc::clone(context), Arc::clone(instances)));
+    parts.spawn(host_usage::measure_periodically(Arc::clone(context)));
+    parts.spawn(history::sample_periodically(Arc::clone(context), Arc::clone(instances)));
 }
 
 pub(crate) fn open_context(
@@ -165,6 +172,7 @@ pub(crate) fn open_context(
         stats: Sampler::default(),
         stats_cache: StatsCache::default(),
         host_usage: HostHistory::default(),
+        history: UsageHistory::new(&config.data_dir),
         disks,
         export: export.map(Arc::new),
         searches: Searches::default(),

@@ -19,6 +19,7 @@ use crate::disk::Disks;
 use crate::drain_on_stop::DrainOnStop;
 use crate::export::Export;
 use crate::freezer::Freezer;
+use crate::history::UsageHistory;
 use crate::host_rules::HostRules;
 use crate::host_usage::HostHistory;
 use crate::ingress::HostIngress;
@@ -46,6 +47,7 @@ pub(crate) struct Context {
     pub(crate) stats: Sampler,
     pub(crate) stats_cache: StatsCache,
     pub(crate) host_usage: HostHistory,
+    pub(crate) history: Arc<UsageHistory>,
     pub(crate) disks: Disks,
     pub(crate) searches: Searches,
     /// None without a collector.

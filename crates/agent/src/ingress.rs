@@ -1,12 +1,16 @@
 //! Passes the ingress view to the ingress of this host, and reads its status and its counts.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ring_proto::Wire as _;
+use ring_proto::agent::v1::{FoundRequests, RequestSearch, UsagePoint};
 use ring_runtime::Ingress;
-use ring_types::ingress::{IngressStatus, IngressUpdate, RouteMetrics, TrafficReport};
+use ring_types::ingress::{IngressEntry, IngressKey, IngressStatus, IngressUpdate, RouteMetrics, RoutePeriod, TrafficReport};
 use tokio::time::{MissedTickBehavior, interval};
+
+use crate::history::{SeriesKey, UsageHistory, requests};
 
 /// Highest size of the route metrics in one status. A message above 4 MiB would end the session.
 const MAX_METRICS_BYTES: usize = 3 << 20;
@@ -24,18 +28,51 @@ pub(crate) struct HostIngress {
     ingress: Option<Arc<dyn Ingress>>,
     /// The newest counts that no heartbeat has carried yet.
     traffic: Mutex<Option<TrafficReport>>,
+    /// The deployment of each route, by the text of its key.
+    owners: Mutex<BTreeMap<String, SeriesKey>>,
 }
 
 impl HostIngress {
     pub(crate) fn new(ingress: Option<Arc<dyn Ingress>>) -> Self {
-        Self { ingress, traffic: Mutex::default() }
+        Self { ingress, traffic: Mutex::default(), owners: Mutex::default() }
     }
 
     /// Passes an update on.
     pub(crate) fn update(&self, update: IngressUpdate) {
         if let Some(ingress) = &self.ingress {
+            self.remember_owners(&update);
             ingress.update(update);
         }
+    }
+
+    fn remember_owners(&self, update: &IngressUpdate) {
+        let mut owners = self.owners.lock().unwrap_or_else(PoisonError::into_inner);
+        if update.complete {
+            owners.clear();
+        }
+        for key in &update.removed {
+            if let IngressKey::Route(key) = key {
+                owners.remove(&key.to_string());
+            }
+        }
+        for entry in &update.entries {
+            if let IngressEntry::Route(served) = entry {
+                owners.insert(served.route.key().to_string(), (served.namespace.to_string(), served.deployment.to_string()));
+            }
+        }
+    }
+
+    fn record(&self, period: &RoutePeriod, history: &UsageHistory) {
+        let (owners, at_ms) = (self.owners.lock().unwrap_or_else(PoisonError::into_inner), ring_runtime::now().0);
+        for (owner, counts) in period.routes.iter().filter_map(|counts| Some((owners.get(&counts.route)?, counts))) {
+            let (requests, errors, latency) = (counts.requests, counts.failed(), counts.latency.clone());
+            history.add(owner.clone(), &UsagePoint { at_ms, requests, errors, latency, ..UsagePoint::default() });
+        }
+    }
+
+    pub(crate) async fn search_requests(&self, search: RequestSearch) -> Result<FoundRequests, String> {
+        let paths = self.ingress.as_ref().map(|ingress| ingress.access_logs()).unwrap_or_default();
+        tokio::task::spawn_blocking(move || requests::search(&paths, &search)).await.map_err(|error| error.to_string())?
     }
 
     /// Removes the role, the routes and the private keys.
@@ -50,13 +87,17 @@ impl HostIngress {
     }
 
     /// Reads the counts periodically, so that a slow process delays no heartbeat. Never returns.
-    pub(crate) async fn read_traffic(&self) -> String {
+    pub(crate) async fn read_traffic(&self, history: &UsageHistory) -> String {
         let Some(ingress) = &self.ingress else { return std::future::pending().await };
         let mut ticks = interval(TRAFFIC_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let report = ingress.traffic().await.and_then(limit_report);
+            let report = ingress.traffic().await;
+            if let Some(period) = report.as_ref().and_then(|report| report.period.as_ref()) {
+                self.record(period, history);
+            }
+            let report = report.and_then(limit_report);
             let mut unsent = self.unsent();
             // After a failure, an older report must not show the leader a working process.
             *unsent = report.map(|report| report.replacing(unsent.take()));

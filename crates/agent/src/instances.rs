@@ -260,6 +260,17 @@ impl Instances {
         state.entries.iter().filter_map(scales).collect()
     }
 
+    /// The assigned instances whose process may run, with their specifications.
+    pub(crate) fn that_may_run(&self) -> Vec<(InstanceId, Arc<ring_types::Specification>)> {
+        let with_spec = |(id, known): (&InstanceId, &InstanceEntry)| match &known.desired {
+            Desired::Assigned(assignment) if known.mailbox.presence() == Presence::MayRun => {
+                Some((*id, Arc::clone(&assignment.spec)))
+            }
+            _ => None,
+        };
+        self.state().entries.iter().filter_map(with_spec).collect()
+    }
+
     /// The images that the assignments need.
     pub(crate) fn assigned_images(&self) -> crate::disk::Assigned {
         let image = |known: &InstanceEntry| match &known.desired {

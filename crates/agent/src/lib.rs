@@ -19,6 +19,7 @@ mod export;
 mod freezer;
 mod gpus;
 mod health;
+mod history;
 mod host_rules;
 mod host_shutdown;
 mod host_usage;

@@ -93,7 +93,7 @@ fn run(job: &Job, input: Input, request: VolumeStream) -> Result<()> {
         Work::Import(data) => copy::import(job, &volume()?, &data, input),
         Work::Send(_) => copy::send(job, (&volume()?, data), input),
         Work::Receive(data) => copy::receive(job, &volume()?, &data, input),
-        Work::Backup(backup) => backup::create(job, (&volume()?, data), backup),
+        Work::Backup(backup) => backup::create(job, (&volume()?, data), backup, input),
         Work::Restore(restore) => backup::restore(job, &volume()?, restore),
         Work::List(repository) => backup::list(job, &repository),
         Work::Forget(forget) => backup::forget(job, forget),

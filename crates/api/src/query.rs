@@ -2,11 +2,13 @@
 //! repeated keys in the same way.
 
 mod forward;
+mod history;
 
 use ring_types::{DeploymentStatus, Kind, Timestamp};
 use url::form_urlencoded;
 
 pub use self::forward::ForwardQuery;
+pub use self::history::{HistoryQuery, StatusRange};
 use crate::exec::{self, TerminalSize};
 use crate::model::{AuditOutcome, EventLevel};
 

@@ -209,7 +209,8 @@ mod tests {
 
     fn hook(state: &mut State, id: WebhookId, (key, sealed): (KeyId, Vec<u8>)) {
         let (url, events, created_by) = (String::new(), vec![EventFilter::All], String::new());
-        let create = HookCommand::Create(NewWebhook { id, url, events, sealed, key, created_by });
+        let create =
+            HookCommand::Create(NewWebhook { id, url, events, sealed, key, created_by, channel: ring_state::Channel::default() });
         assert_eq!(apply(state, Command::Hook(create)), Reply::Done);
     }
 

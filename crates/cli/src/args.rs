@@ -3,16 +3,15 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::commands::{
-    apply, backup, certificate, cluster, completions, context, convert, dashboard, delete, deployment, dev, diff, doctor, image,
-    ingress, init, login, namespace, namespaced, network, node, release, resource, route, run, schedule, schema, snapshot, token,
-    trust, user, webhook,
+    apply, backup, certificate, cluster, completions, context, convert, dashboard, delete, deployment, dev, diff, doctor, events,
+    image, ingress, init, login, namespace, network, node, release, resource, route, run, schedule, schema, silence, snapshot,
+    status, token, top, trust, user, webhook,
 };
-use crate::completion::{NamesOf, names};
 use crate::env::env_var;
-use crate::format::{ListArgs, OutputArgs};
+use crate::format::ListArgs;
 use crate::globals::Globals;
 use crate::namespace_option;
 use crate::node::{AgentCommand, NodeCommand, ServerCommand};
@@ -45,18 +44,6 @@ pub(crate) fn parse(line: &[OsString]) -> Result<Cli, clap::Error> {
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut tree))
 }
 
-/// `ring status`
-#[derive(Debug, Args)]
-pub(crate) struct StatusArgs {
-    /// Name of a deployment, NAMESPACE/NAME, its id, or a unique prefix of the id [default: the whole cluster]
-    #[arg(value_name = "NAME", add = names(NamesOf::Deployments))]
-    pub(crate) deployment: Option<String>,
-    #[command(flatten)]
-    pub(crate) scope: namespaced::NamespaceArg,
-    #[command(flatten)]
-    pub(crate) output: OutputArgs,
-}
-
 /// All top-level commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -84,8 +71,14 @@ pub(crate) enum Command {
     Rm(deployment::delete::Delete),
     /// Change the number of instances of workers
     Scale(deployment::scale::Scale),
-    /// Show the health of the cluster, or the status of a deployment
-    Status(StatusArgs),
+    /// Show the problems of the cluster, or the status of a deployment
+    Status(status::StatusArgs),
+    /// Show what has happened to workloads and nodes, and who changed them
+    Events(events::EventsArgs),
+    /// Show CPU, memory, requests and errors, now or in the last week
+    Top(top::TopArgs),
+    /// Hold back the alerts of a deployment or a node for a time
+    Silence(silence::SilenceArgs),
     /// List nodes
     Nodes(ListArgs),
     /// Open the dashboard in a browser, through a local proxy
@@ -155,7 +148,7 @@ pub(crate) enum Command {
     /// Let pipelines and people log in without stored secrets
     #[command(subcommand)]
     Trust(trust::TrustCommand),
-    /// Manage webhooks, which send events to other programs
+    /// Manage webhooks, which send alerts to chats and events to programs
     #[command(subcommand)]
     Webhook(webhook::WebhookCommand),
     /// Convert a Compose file to a manifest

@@ -1,11 +1,12 @@
 //! Starts the command that the command line names.
 
-use crate::args::{Command, StatusArgs};
+use crate::args::Command;
 use crate::commands::deployment::DeploymentCommand;
 use crate::commands::node::NodeCommandArgs;
 use crate::commands::{
-    apply, backup, certificate, cluster, completions, context, convert, dashboard, delete, deployment, dev, diff, doctor, image,
-    ingress, init, login, namespace, network, node, release, route, run, schedule, schema, token, trust, user, webhook,
+    apply, backup, certificate, cluster, completions, context, convert, dashboard, delete, deployment, dev, diff, doctor, events,
+    image, ingress, init, login, namespace, network, node, release, route, run, schedule, schema, silence, status, token, top,
+    trust, user, webhook,
 };
 use crate::context::Context;
 use crate::control_nodes;
@@ -55,7 +56,10 @@ async fn dispatch(context: &Context, command: Command, host: Option<&dyn HostChe
         Command::Start(args) => deployment::run(context, DeploymentCommand::Start(args)).await,
         Command::Rm(args) => deployment::run(context, DeploymentCommand::Delete(args)).await,
         Command::Scale(args) => deployment::scale::run(&context.client()?, args).await,
-        Command::Status(args) => status(context, args).await,
+        Command::Status(args) => status::run(&context.client()?, args).await,
+        Command::Events(args) => events::run(&context.client()?, args).await,
+        Command::Top(args) => top::run(&context.client()?, args).await,
+        Command::Silence(args) => silence::run(&context.client()?, args).await,
         Command::Nodes(args) => node::run(context, NodeCommandArgs::List(args)).await,
         Command::Dashboard(args) => dashboard::run(context.client()?, args).await,
         Command::Deployment(command) => deployment::run(context, command).await,
@@ -73,17 +77,5 @@ async fn dispatch(context: &Context, command: Command, host: Option<&dyn HostChe
         Command::Schema(args) => schema::run(&args),
         Command::Completions(args) => completions::run(&args),
         Command::Server(_) | Command::Agent(_) => Err(CliError::Usage("this command runs a node".to_owned())),
-    }
-}
-
-/// Shows the cluster, or one deployment.
-async fn status(context: &Context, args: StatusArgs) -> Result<Reply, CliError> {
-    let client = context.client()?;
-    match args.deployment {
-        Some(name) => {
-            let found = deployment::lookup::find_details(&client, args.scope.as_deref(), &name).await?;
-            deployment::inspect::show(&client, found, args.output.format).await
-        }
-        None => cluster::status(&client, args.output).await,
     }
 }

@@ -166,7 +166,8 @@ fn problem_step(problem: &Problem) -> String {
         }
         ErrorCode::MemberInvalid => "check the control nodes with: ring status".to_owned(),
         ErrorCode::OutcomeUnknown | ErrorCode::RequestTimeout => {
-            "check the result with: ring ps -a; then run the command again if necessary".to_owned()
+            "check the result with: ring ps -a, or for data: ring volume transfers; then run the command again if necessary"
+                .to_owned()
         }
         ErrorCode::RequestBody
         | ErrorCode::RequestPath

@@ -149,6 +149,7 @@ fn environment() -> String {
         ("RING_AUTOSCALE_PAUSE", "minimum time between two autoscaling changes, for tests; default: 30s up and 5m down"),
         ("RING_READY_AFTER", "time until an update accepts an instance without a health check, for tests; default: 10s"),
         ("RING_NEW_LEADER_WAIT", "time for which a new leader pauses updates, for tests; default: 5s"),
+        ("RING_ALERT_MINUTE", "length of a minute in the delays of alerts, for tests; default: 1m"),
         ("RING_ROLLOUT_DEADLINE", "maximum time until a rolling update is ready"),
         ("RING_LOG_FORMAT", "`json`: nodes log JSON lines"),
         ("RUST_LOG", "log filter of a node, such as `info` or `ring_server=debug`"),

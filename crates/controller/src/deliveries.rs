@@ -16,7 +16,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use ring_state::{Command, Delivery, DeliveryResult, HookCommand, State, Webhook, limits};
 use ring_store::{Committed, ProposeError, Update};
-use ring_types::{ClusterId, Revision, Span, Timestamp, WebhookId};
+use ring_types::{ClusterId, Revision, Span, Timestamp, WebhookFormat, WebhookId};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
@@ -41,6 +41,8 @@ pub struct DeliveryAttempt {
     pub webhook: Arc<Webhook>,
     /// The event with its delivery state.
     pub delivery: Arc<Delivery>,
+    /// The later pending deliveries of a chat, oldest first. One message carries all, so that none can overtake another.
+    pub merged: Vec<Arc<Delivery>>,
     /// The state that contains the webhook and the delivery. Its data keys open the webhook's secret.
     pub state: State,
 }
@@ -181,7 +183,9 @@ impl<C: Cluster> DeliveryLoop<C> {
         self.paused_until.retain(|_, until| *until > now);
         let mut next: Option<Timestamp> = None;
         for webhook in self.state.webhooks() {
-            if self.in_flight.contains(&webhook.id) || self.uncommitted.len() >= MAX_UNCOMMITTED {
+            let is_chat = webhook.channel.format.is_some();
+            let awaits_results = is_chat && self.uncommitted.range((webhook.id, 0)..=(webhook.id, u64::MAX)).next().is_some();
+            if self.in_flight.contains(&webhook.id) || awaits_results || self.uncommitted.len() >= MAX_UNCOMMITTED {
                 continue;
             }
             let open = |(_, number): &(Timestamp, u64)| !self.uncommitted.contains_key(&(webhook.id, *number));
@@ -191,8 +195,11 @@ impl<C: Cluster> DeliveryLoop<C> {
                 next = Some(next.map_or(at, |next| next.min(at)));
                 continue;
             }
-            let Some(delivery) = self.state.delivery(webhook.id, number).cloned() else { continue };
-            let attempt = DeliveryAttempt { cluster, webhook: webhook.clone(), delivery, state: self.state.clone() };
+            let mut pending = self.state.deliveries_of(webhook.id).filter(|one| one.due.is_some()).cloned();
+            let first = if is_chat { pending.next() } else { self.state.delivery(webhook.id, number).cloned() };
+            let Some(delivery) = first else { continue };
+            let merged = if is_chat { pending.collect() } else { Vec::new() };
+            let attempt = DeliveryAttempt { cluster, webhook: webhook.clone(), delivery, merged, state: self.state.clone() };
             let deliverer = self.controller.deliverer.clone();
             self.in_flight.insert(webhook.id);
             self.attempts.spawn(async move {
@@ -203,12 +210,23 @@ impl<C: Cluster> DeliveryLoop<C> {
         next.map(|at| at.since(now).duration())
     }
 
-    fn record_result(&mut self, (DeliveryAttempt { webhook, delivery, .. }, result): FinishedAttempt) {
+    fn record_result(&mut self, (DeliveryAttempt { webhook, delivery, merged, .. }, result): FinishedAttempt) {
         self.in_flight.remove(&webhook.id);
+        let (now, failed) = (self.cluster.now(), result.err());
+        for one in std::iter::once(&delivery).chain(&merged) {
+            // A delivery that has only joined another one does not use up its own attempts.
+            if failed.is_none() || merged.is_empty() || one.due <= Some(now) {
+                self.record_delivery(&webhook, one, failed.clone());
+            }
+        }
+    }
+
+    fn record_delivery(&mut self, webhook: &Webhook, delivery: &Delivery, failed: Option<DeliveryError>) {
         let options = &self.controller.options.deliveries;
         let attempt = delivery.attempts + 1;
-        let failed = result.err();
-        let again = failed.is_some() && attempt < options.max_attempts;
+        // A late heartbeat would report a cluster that may be down by then.
+        let again =
+            failed.is_some() && attempt < options.max_attempts && webhook.channel.format != Some(WebhookFormat::Heartbeat);
         let now = self.cluster.now();
         let retry_after = failed.as_ref().and_then(|failed| failed.retry_after).map(|after| options.limit_pause(after));
         if let Some(retry_after) = retry_after {

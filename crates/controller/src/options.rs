@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ring_planner::problems::Pace;
 use ring_planner::{AutoscaleOptions, LeaseOptions, Waits};
 use ring_types::Span;
 
@@ -15,6 +16,8 @@ pub struct ControllerOptions {
     /// Conditions and delays of autoscaling.
     pub autoscale: AutoscaleOptions,
     pub waits: Waits,
+    /// The unit of the delays of alerts.
+    pub alerts: Pace,
     /// Retries of deliveries to webhooks.
     pub deliveries: DeliveryOptions,
     /// Longest time between two ready instances when a worker restarts for a changed config.
@@ -35,6 +38,7 @@ impl Default for ControllerOptions {
             leases: LeaseOptions::default(),
             autoscale: AutoscaleOptions::default(),
             waits: Waits::default(),
+            alerts: Pace::default(),
             deliveries: DeliveryOptions::default(),
             rollout_deadline: ring_state::limits::ROLLOUT_DEADLINE,
             sweep_interval: Duration::from_secs(30),

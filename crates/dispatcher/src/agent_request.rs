@@ -12,8 +12,8 @@ use ring_proto::agent::v1::question::{
     Tunnels,
 };
 use ring_proto::agent::v1::{
-    Answer, Disk, HostUsage, InstanceStats, LogPage, LogSearch, LogSelection, LogsDeleted, NodeMetrics, ProbeResult,
-    PruneProgress, Question, StreamEnd, VolumeData, VolumeSizes, answer,
+    Answer, Disk, FoundRequests, HostUsage, InstanceStats, LogPage, LogSearch, LogSelection, LogsDeleted, NodeMetrics,
+    ProbeResult, PruneProgress, Question, RequestSearch, StreamEnd, UsageQuery, UsageRecord, VolumeData, VolumeSizes, answer,
 };
 use ring_proto::cluster::v1::AskRequest;
 use ring_types::ingress::IngressStatus;
@@ -300,6 +300,30 @@ impl AgentClient {
     pub async fn delete_logs(&self, node: NodeId, selection: LogSelection) -> Result<LogsDeleted, AgentRequestError> {
         match self.ask(node, String::new(), About::DeleteLogs(selection)).await {
             Ok(answer::About::LogsDeleted(deleted)) => Ok(deleted),
+            Ok(_) | Err(AgentRequestError::NotFound) => Err(too_old()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the past usage of a host or of its instances.
+    ///
+    /// # Errors
+    /// [`AgentRequestError`] when the node cannot be reached or is too old.
+    pub async fn usage(&self, node: NodeId, query: UsageQuery) -> Result<UsageRecord, AgentRequestError> {
+        match self.ask(node, String::new(), About::Usage(query)).await {
+            Ok(answer::About::Usage(record)) => Ok(record),
+            Ok(_) | Err(AgentRequestError::NotFound) => Err(too_old()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Searches the access log of an ingress node.
+    ///
+    /// # Errors
+    /// [`AgentRequestError`] when the node cannot be reached, is too old, or has no access log.
+    pub async fn requests(&self, node: NodeId, search: RequestSearch) -> Result<FoundRequests, AgentRequestError> {
+        match self.ask(node, String::new(), About::Requests(search)).await {
+            Ok(answer::About::Requests(found)) => Ok(found),
             Ok(_) | Err(AgentRequestError::NotFound) => Err(too_old()),
             Err(error) => Err(error),
         }

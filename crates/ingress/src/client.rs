@@ -206,6 +206,13 @@ impl Ingress for IngressClient {
         }
     }
 
+    fn access_logs(&self) -> Vec<std::path::PathBuf> {
+        let config = &self.shared.config;
+        let files =
+            [directory::ACCESS_LOG, directory::PREVIOUS_ACCESS_LOG].map(|name| config.dir.join(directory::LOGS).join(name));
+        if config.settings.as_ref().is_ok_and(|settings| settings.access_log) { files.into() } else { Vec::new() }
+    }
+
     async fn traffic(&self) -> Option<TrafficReport> {
         if *self.role.borrow() != Some(true) {
             return None;

@@ -10,6 +10,9 @@ pub(crate) const LOG: &str = "ingress.log";
 pub(crate) const PID: &str = "pid";
 /// The ports on which other programs have listened. The file stays after the node has lost its role.
 pub(crate) const FOREIGN_PORTS: &str = "foreign-ports";
+pub(crate) const LOGS: &str = "logs";
+pub(crate) const ACCESS_LOG: &str = "access.log";
+pub(crate) const PREVIOUS_ACCESS_LOG: &str = "access.log.1";
 const SOCKET: &str = "socket.";
 
 /// The numbers of all sockets, with the newest first.

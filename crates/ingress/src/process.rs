@@ -82,7 +82,7 @@ fn run(path: &Path, identity: String) -> io::Result<()> {
     // This runtime starts no thread.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let files = runtime.block_on(Files::open(path, &network_dir))?;
-    let logs = settings.access_log.then(|| privileges::own_directory(&path.join("logs"))).transpose()?;
+    let logs = settings.access_log.then(|| privileges::own_directory(&path.join(crate::directory::LOGS))).transpose()?;
     let record = File::options().read(true).write(true).create(true).truncate(false).open(path.join(FOREIGN_PORTS))?;
     let foreign = ForeignPorts::read(record)?;
     privileges::restrict().map_err(|error| io::Error::other(format!("cannot drop privileges: {error}")))?;

@@ -28,6 +28,7 @@ mod messages;
 mod placement;
 mod plan_builder;
 mod preview;
+pub mod problems;
 mod rebalance;
 mod status;
 pub mod transfers;

@@ -46,6 +46,7 @@ oneof! {
             Bootstrap, UpdateUser, CreateToken, CreateJoinToken, EnrolNode, EnrolMember, UpdateNode, CreateVolume,
             Audited, BeginGeneration, ConfirmCa, Hook, Rebalance, Reseal, RestartDeployment, RollbackDeployment, RotateCa, RotateDataKey, RotateToken, StepCa,
             RerunFailed, RunSchedule, Ingress, LoseRuntime, Host, Transfer, Backup, Image, Plain, Release, Trust,
+            Problems,
         }
         records {
             Apply { namespaces, configs, secrets, deployments, force, rollout_deadline },

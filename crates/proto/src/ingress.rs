@@ -18,7 +18,7 @@ message! {
         host, path, port, protocol, listen, tls, https_redirect, redirect, strip_path, proxy_protocol, timeout, instance_tls
         ; rules
     }
-    RouteRules => RouteRules { allow, basic_auth, rate_limit, compress, response_headers }
+    RouteRules => RouteRules { allow, basic_auth, rate_limit, compress, response_headers, unavailable_page }
     RateLimit => RateLimit { requests, per, burst }
     BackendTls => BackendTls { server_name, ca }
     IngressSettings => IngressSettings {
@@ -37,7 +37,7 @@ message! {
     IngressOptions => IngressOptions { acme_thumbprint, trusted_proxies, proxy_protocol, trusted_headers, takeover_ports }
     ServedRoute => ServedRoute { route, namespace, deployment, backends, canary, authorities ; rules }
     ServedAuthority => ServedAuthority { name, pem }
-    ServedRules => ServedRules { allow, logins, rate_limit, compress, response_headers }
+    ServedRules => ServedRules { allow, logins, rate_limit, compress, response_headers, unavailable_page }
     AllowList => AllowList { networks }
     Logins => Logins { namespace, secret, salt, digests }
     ServedCanary => ServedCanary { deployment, weight, backends }

@@ -15,6 +15,7 @@ mod ingress;
 mod network;
 mod node;
 mod object;
+mod problem;
 mod redact;
 mod refusal;
 mod release;
@@ -25,6 +26,7 @@ mod spec;
 pub mod state_digest;
 mod transfer;
 mod trust;
+mod usage;
 mod webhook;
 mod wire;
 
@@ -41,4 +43,5 @@ mod generated {
 }
 
 pub use generated::ring::*;
+pub use prost::Message;
 pub use wire::{Wire, WireError};

@@ -54,8 +54,7 @@ pub(crate) fn handle(
             };
             forward(&exchange, target, &mut head, wishes, origin).await
         };
-        let (mut reply, mut source) =
-            result.inspect_err(|failure| exchange.fail(*failure)).unwrap_or_else(Failure::response).into_parts();
+        let (mut reply, mut source) = result.unwrap_or_else(|failure| answer_failure(&exchange, failure)).into_parts();
         let gzip = exchange.target.get().and_then(|target| target.rules.as_ref()?.finish(&head, &mut reply, &source));
         exchange.respond(reply.status);
         reply.version = Version::HTTP_11;
@@ -95,6 +94,12 @@ pub(crate) fn handle(
         }
         Ok(Response::from_parts(reply, body))
     }
+}
+
+fn answer_failure(exchange: &Exchange, failure: Failure) -> Response<Source> {
+    exchange.fail(failure);
+    let rules = exchange.target.get().and_then(|target| target.rules.as_ref());
+    rules.map_or_else(|| failure.response(), |rules| rules.answer(failure))
 }
 
 /// Finds the route, and prepares the header for an instance.

@@ -9,7 +9,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use http::header::{AUTHORIZATION, RETRY_AFTER, WWW_AUTHENTICATE};
+use http::header::{AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, request, response};
 use http_body::Body as _;
 use ring_types::ingress::{AllowList, IpNet, Logins, ServedRules};
@@ -35,6 +35,7 @@ pub(crate) struct Rules {
     /// An empty value removes the field.
     headers: Vec<(HeaderName, HeaderValue)>,
     challenge: HeaderValue,
+    unavailable_page: Option<bytes::Bytes>,
 }
 
 /// A request that may not pass.
@@ -60,7 +61,7 @@ impl Rules {
         if served == ServedRules::default() {
             return None;
         }
-        let ServedRules { mut allow, mut logins, rate_limit, compress, response_headers } = served;
+        let ServedRules { mut allow, mut logins, rate_limit, compress, response_headers, unavailable_page } = served;
         for list in &mut allow {
             list.networks = IpNet::aggregate(&list.networks);
             list.networks.sort_unstable_by_key(IpNet::network);
@@ -80,6 +81,7 @@ impl Rules {
                 .map(|limit| Rate::new(limit.per.duration() / limit.requests.max(1), limit.burst.unwrap_or(limit.requests))),
             compress,
             headers: headers.collect(),
+            unavailable_page: unavailable_page.map(Into::into),
             challenge: challenge.try_into().unwrap_or(HeaderValue::from_static("Basic")),
         }))
     }
@@ -125,6 +127,17 @@ impl Rules {
         }
         shared.failed_logins.take(self.id, client, failures, now).map_err(blocked)?;
         Err(ask())
+    }
+
+    /// The answer to a failed request. It applies `unavailable_page`.
+    pub(crate) fn answer(&self, failure: Failure) -> Response<Source> {
+        let mut response = failure.response();
+        if let Some(page) = self.unavailable_page.as_ref().filter(|_| matches!(failure, Failure::NoInstance)) {
+            *response.body_mut() = Source::Local(page.clone());
+            response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8"));
+            response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        }
+        response
     }
 
     /// Applies `response_headers` and `compress` to the header of a response. Returns the compression of its body.

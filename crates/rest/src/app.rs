@@ -40,6 +40,8 @@ pub struct AppParts {
     pub security: SecurityPolicy,
     /// Longest time of a rolling update between two ready instances.
     pub rollout_deadline: Span,
+    /// The unit of the delays of alerts.
+    pub alerts: ring_planner::problems::Pace,
     /// The allowed receivers of webhooks.
     pub webhooks: WebhookOptions,
     /// Creates join tokens.

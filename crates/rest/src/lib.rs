@@ -21,6 +21,7 @@ mod ingress_reports;
 mod limit;
 mod metrics;
 mod openapi;
+mod problems;
 mod rate_limit;
 mod rejection_metrics;
 mod router;
@@ -37,4 +38,5 @@ pub use http_server::{ApiListener, ApiNotice, ApiSettings, ApiTlsMode, Connectio
 pub use limit::CallerLimits;
 pub use metrics::collect_metrics;
 pub use openapi::rest_reference;
+pub use problems::watch_problems;
 pub use telemetry::export_telemetry;

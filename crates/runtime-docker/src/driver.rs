@@ -174,6 +174,10 @@ impl Runtime for DockerRuntime {
         interruptions::was_signalled(&self.containers, &container).await.then_some(true)
     }
 
+    fn load(&self, instance: InstanceId) -> Option<ring_runtime::Load> {
+        process::load(&self.containers, instance)
+    }
+
     fn memory_users(&self, instances: &[InstanceId]) -> Vec<MemoryUser> {
         process::memory_users(&self.containers, instances)
     }

@@ -36,6 +36,12 @@ pub(crate) async fn wait_ended(identity: &str) {
     }
 }
 
+/// See [`ring_runtime::Runtime::load`].
+pub(crate) fn load(containers: &Containers, instance: InstanceId) -> Option<ring_runtime::Load> {
+    let id = containers.cached_id(instance)?;
+    USUAL_GROUPS.iter().find_map(|group| ring_runtime_host::load::of_group(&group.replace("ID", &id)))
+}
+
 /// See [`ring_runtime::Runtime::memory_users`].
 pub(crate) fn memory_users(containers: &Containers, instances: &[InstanceId]) -> Vec<MemoryUser> {
     let own: Vec<_> = instances.iter().filter_map(|instance| Some((*instance, containers.cached_id(*instance)?))).collect();

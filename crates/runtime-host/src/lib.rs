@@ -2,6 +2,7 @@
 
 pub mod dir_watch;
 pub mod hints;
+pub mod load;
 pub mod locks;
 pub mod logs;
 pub mod memory;

@@ -16,4 +16,9 @@ pub trait Ingress: Send + Sync + 'static {
     async fn traffic(&self) -> Option<TrafficReport> {
         None
     }
+
+    /// The files of the access log, the newest first. Empty if the log is switched off.
+    fn access_logs(&self) -> Vec<std::path::PathBuf> {
+        Vec::new()
+    }
 }

@@ -49,7 +49,7 @@ pub use logs::{LineCounter, LineSkipper, LogLine, LogRequest, LogSource};
 pub use network::{ClusterAttachment, ClusterNetwork};
 pub use private::private_tmpfs;
 pub use removal::remove_all;
-pub use stats::{InstanceStats, MemoryUser};
+pub use stats::{InstanceStats, Load, MemoryUser};
 pub use stored::{BlobSource, BlobStream, ImageSource, is_only_stored};
 pub use thaw::ThawPlan;
 pub use volumes::{StoredVolume, VolumeFolder, mark_file, sync_with_parents, volume_dirs};
@@ -144,6 +144,12 @@ pub trait Runtime: Send + Sync + 'static {
     fn memory_users(&self, instances: &[InstanceId]) -> Vec<MemoryUser> {
         let _ = instances;
         Vec::new()
+    }
+
+    /// Reads the load from files of the kernel, which costs much less than [`Self::stats`]. None if that is not possible.
+    fn load(&self, instance: InstanceId) -> Option<Load> {
+        let _ = instance;
+        None
     }
 
     /// All instances of ring on this host, in any state.

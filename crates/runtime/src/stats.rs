@@ -25,6 +25,13 @@ pub struct InstanceStats {
     pub processes: Option<u64>,
 }
 
+/// The two values of [`InstanceStats`] that the history needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Load {
+    pub cpu_time_us: u64,
+    pub memory: Memory,
+}
+
 /// A running instance on a host that lacks memory.
 pub struct MemoryUser {
     pub instance: InstanceId,

@@ -30,15 +30,18 @@ mod one_off;
 mod outages;
 mod plain;
 mod plan;
+mod problems;
 mod rerun;
 mod retention;
 mod schedules;
 mod secret_values;
 mod slot_homes;
 mod stop;
+mod timeline;
 mod transfers;
 mod trust;
 mod update;
+mod user_actions;
 mod verdicts;
 mod volumes;
 mod webhook_events;
@@ -93,6 +96,7 @@ impl State {
         };
         if let Command::Audited(audited) = &entry.command {
             tx.audit_command(&audited.note, &properties.objects, before.as_ref(), &reply);
+            tx.record_user_action(&audited.note.user, command, &reply);
         }
         tx.store_reply(entry.request, &reply);
         let rows = tx.changed.into_iter().collect();
@@ -189,6 +193,7 @@ impl<'a> Tx<'a> {
             Command::BeginGeneration(request) => self.begin_incarnation(request),
             Command::Ingress(command) => self.apply_ingress_command(command),
             Command::Hook(command) => self.apply_webhook_command(command),
+            Command::Problems(command) => self.apply_problem_command(command),
             Command::Plan { actions } => self.plan(actions),
         }
     }
@@ -237,6 +242,7 @@ impl<'a> Tx<'a> {
 
     /// Records an event.
     fn event(&mut self, deployment: DeploymentId, level: EventLevel, kind: EventKind, at: EventSubject, message: String) {
+        self.record_event(deployment, (level, kind), at.1, &message);
         let id = self.state.clock.next_event;
         self.put(Row::Clock(Clock { next_event: id + 1, ..self.state.clock }));
         let event = Event { id, deployment, at: self.at, level, kind, message, instance: at.0, node: at.1 };

@@ -66,6 +66,7 @@ pub(crate) fn of_event_filters(filters: &[EventFilter]) -> Option<Feature> {
     Feature::newest(Feature::used([
         (names(HookKind::ReleaseStatusChanged), Feature::Releases),
         (names(HookKind::BackupSucceeded) || names(HookKind::BackupProblem), Feature::Backups),
+        (names(HookKind::ProblemOpened) || names(HookKind::ProblemResolved), Feature::Problems),
     ]))
 }
 

@@ -320,6 +320,8 @@ pub enum Command {
     BeginGeneration(NewIncarnation),
     /// Changes webhooks and their deliveries.
     Hook(HookCommand),
+    /// Changes problems or silences. Requires cluster version 6.
+    Problems(crate::ProblemCommand),
     /// Applies the decisions of a controller.
     Plan {
         /// Actions in their order. Each one is checked separately.

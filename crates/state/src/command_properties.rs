@@ -12,8 +12,8 @@ use crate::cluster_version as version;
 use crate::webhook::origin;
 use crate::{
     ApplyConfig, ApplyDeployment, ApplySecret, BackupCommand, Command, HookCommand, HostCommand, ImageCommand, IngressCommand,
-    MigrationRequest, PlainCommand, PlainId, PlainObject, ReleaseCommand, RunSchedule, TransferCommand, TransferWork,
-    TrustCommand,
+    MigrationRequest, PlainCommand, PlainId, PlainObject, ProblemCommand, ReleaseCommand, RunSchedule, TransferCommand,
+    TransferWork, TrustCommand,
 };
 
 /// All releases can apply the command.
@@ -145,6 +145,7 @@ impl Command {
             Self::Image(command) => return command.properties(),
             Self::Host(command) => return command.properties(),
             Self::Hook(command) => return command.properties(),
+            Self::Problems(command) => return command.properties(),
             Self::Plain(command) => return command.properties(),
             Self::Plan { actions } => (version::of_plan(actions), Unchanged, Anytime, Objects::None),
         };
@@ -201,8 +202,22 @@ impl HookCommand {
             }
             Self::Settle { .. } | Self::NoteLeader { .. } => (BeforeChange, Objects::None),
         };
-        let feature = if let Self::Create(new) = self { version::of_event_filters(&new.events) } else { ANY };
+        let feature = match self {
+            Self::Create(new) if new.channel != crate::Channel::default() => Some(Feature::Problems),
+            Self::Create(new) => version::of_event_filters(&new.events),
+            _ => ANY,
+        };
         Properties { feature, access: Unchanged, rejection, objects }
+    }
+}
+
+impl ProblemCommand {
+    fn properties(&self) -> Properties<'_> {
+        let (rejection, objects) = match self {
+            Self::Change { .. } => (BeforeChange, Objects::None),
+            Self::Silence { target, .. } => (Anytime, Global("silence", target, &"")),
+        };
+        Properties { feature: Some(Feature::Problems), access: Unchanged, rejection, objects }
     }
 }
 

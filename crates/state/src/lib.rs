@@ -44,6 +44,7 @@ mod object;
 mod outage;
 mod parallel;
 mod placement;
+mod problem;
 mod refusal;
 mod released_causes;
 mod released_texts;
@@ -58,6 +59,7 @@ mod secret;
 mod slot_home;
 mod state;
 mod tables;
+mod timeline;
 mod transfer;
 mod trust;
 mod update;
@@ -98,6 +100,7 @@ pub use object::{
 pub use outage::{LostRuntime, RuntimeOutage};
 pub use parallel::IndexProgress;
 pub use placement::{PlacementFailure, PlacementNote, RejectedNodes, RejectionReason};
+pub use problem::{Problem, ProblemChange, ProblemCommand, Silence, Subject, Symptom};
 pub use refusal::{Explanation, Refusal, RefusalCode, RefusalReason};
 pub use remains::{DeletedVolume, Remains, RemovedNode};
 pub use reply::{AppliedEntry, ClaimOutcome, DeploymentChange, DeploymentOutcome, Reply};
@@ -110,6 +113,7 @@ pub use secret::{ApplySecret, PinnedSecrets, Secret, SecretHistory, SecretValue}
 pub use slot_home::{SlotHome, SlotKey};
 pub use state::{LoadError, State, Usage};
 pub use tables::*;
+pub use timeline::TimelineEntry;
 pub use transfer::{Transfer, TransferCommand, TransferProgress, TransferWork, VolumeCopy};
 pub use trust::{BrowserLogin, IssuerKind, RequiredClaim, TrustCommand, TrustRule, TrustedIdentity, TrustedIssuer};
 pub use update::canary::{Canary, CanaryStep, TrafficRole};
@@ -123,7 +127,7 @@ pub use update::switchover::may_start;
 pub use verdict::{Cause, Phase, Verdict};
 pub use volume::{CreateVolume, RegistryPassword, Volume};
 pub use volume_users::VolumeUser;
-pub use webhook::{Backlog, Delivery, DeliveryResult, HookCommand, HookEvent, HookObject, Leader, NewWebhook, Webhook};
+pub use webhook::{Backlog, Channel, Delivery, DeliveryResult, HookCommand, HookEvent, HookObject, Leader, NewWebhook, Webhook};
 
 /// Limits of the stored objects.
 pub mod limits {
@@ -194,6 +198,18 @@ pub mod limits {
     pub const REMAINS: usize = 256;
     /// Earlier runs that an agent stores and reports. The oldest is deleted first.
     pub const EARLIER_RUNS: usize = 32;
+    /// Listed problems. One further problem counts the others.
+    pub const PROBLEMS: usize = 1_000;
+    /// Silences that have not expired.
+    pub const SILENCES: usize = 1_000;
+    /// Entries of the timeline.
+    pub const TIMELINE_ENTRIES: usize = 20_000;
+    /// Entries of one subject. The oldest is deleted first.
+    pub const TIMELINE_ENTRIES_PER_SUBJECT: usize = 200;
+    /// Maximum age of an entry: 14 days.
+    pub const TIMELINE_AGE: ring_types::Span = ring_types::Span::seconds(14 * 24 * 3600);
+    /// Bytes in the message of an entry, and in the cause of a problem. The rest is cut off.
+    pub const TIMELINE_MESSAGE_BYTES: usize = 1_000;
     /// Webhooks of a cluster.
     pub const WEBHOOKS: usize = 50;
     /// Pending deliveries of one webhook. Above this number, the oldest are dropped and counted.

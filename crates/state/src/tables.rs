@@ -49,8 +49,8 @@ use crate::row::{RowReader, RowWriter};
 use crate::{
     Account, ApiToken, AuditEntry, Backlog, BackupTarget, CaRotation, Certificate, Clock, ClusterMeta, ClusterVersionRow,
     ConfigVersion, DataKey, Delivery, Deployment, Event, HistoryKey, ImageKey, IndexProgress, Instance, JoinToken, Leader,
-    Member, Namespace, Node, PastRequest, RefusalReason, Release, Secret, SlotHome, SlotKey, State, StoredImage, Transfer,
-    TrustRule, Usage, Volume, Webhook,
+    Member, Namespace, Node, PastRequest, Problem, RefusalReason, Release, Secret, Silence, SlotHome, SlotKey, State,
+    StoredImage, TimelineEntry, Transfer, TrustRule, Usage, Volume, Webhook,
 };
 
 tables! {
@@ -91,6 +91,9 @@ tables! {
         29 Image(key: Box<ImageKey> = StoredImage::key) => Arc<StoredImage>, images: [OrdMap<ImageKey, Arc<StoredImage>>],
             since StoredImages;
         30 TrustRule(name: Name) => Arc<TrustRule>, trust_rules: Map, since TrustRules;
+        31 Problem(key: String = Problem::key) => Arc<Problem>, problems: Map, since Problems;
+        32 Silence(target: String) => Arc<Silence>, silences: Map, since Problems;
+        33 Timeline(id: u64) => Arc<TimelineEntry>, timeline: Map, indexes(index_timeline, unindex_timeline), since Problems;
     }
 
     // These fields are not stored. `State::from_rows` builds them again.
@@ -122,6 +125,7 @@ tables! {
         node_homes: OrdSet<(NodeId, SlotKey)>,
         network: NetworkIndex,
         routes: RouteIndex,
+        timeline_index: crate::timeline::TimelineIndex,
         pending: OrdSet<(WebhookId, u64)>,
         due: OrdSet<(WebhookId, Timestamp, u64)>,
         dead: OrdSet<(WebhookId, u64)>,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ring_types::{
     ClusterId, DeliveryId, DeploymentId, EventFilter, HookKind, InstanceId, KeyId, MemberId, Name, NodeId, Revision, Timestamp,
-    WebhookId,
+    WebhookFormat, WebhookId,
 };
 
 use crate::State;
@@ -21,6 +21,7 @@ pub struct Webhook {
     pub url: String,
     /// Event filters, sorted.
     pub events: Vec<EventFilter>,
+    pub channel: Channel,
     /// The encrypted secret that signs deliveries: nonce and ciphertext.
     pub sealed: Vec<u8>,
     /// The data key that encrypted the secret. Rows from before data keys have 0, which stands for the secret key of the cluster.
@@ -39,6 +40,28 @@ pub struct Webhook {
     pub dropped_at: Option<Timestamp>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
+}
+
+/// The form and the scope of the requests. Other values than the default require cluster version 6.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Channel {
+    /// None for JSON. The address of another format is a password: it is sealed in place of the secret, and `url` is its origin.
+    pub format: Option<WebhookFormat>,
+    /// Empty for all. Events without a namespace always pass.
+    pub namespaces: Vec<Name>,
+}
+
+impl Channel {
+    pub(crate) fn covers(&self, object: &HookObject) -> bool {
+        let namespace = match object {
+            HookObject::Deployment { namespace, .. }
+            | HookObject::Release { namespace, .. }
+            | HookObject::Volume { namespace, .. } => Some(namespace),
+            HookObject::Problem { subject, .. } => subject.namespace.as_ref(),
+            HookObject::Node { .. } | HookObject::Cluster { .. } | HookObject::Webhook { .. } => None,
+        };
+        self.namespaces.is_empty() || namespace.is_none_or(|namespace| self.namespaces.contains(namespace))
+    }
 }
 
 impl Webhook {
@@ -74,6 +97,11 @@ pub enum HookObject {
         id: ring_types::VolumeId,
         namespace: Name,
         name: Name,
+    },
+    /// Requires cluster version 6.
+    Problem {
+        subject: crate::Subject,
+        key: String,
     },
     /// The webhook that a test event checks.
     Webhook {
@@ -150,6 +178,7 @@ pub struct NewWebhook {
     /// Target address.
     pub url: String,
     pub events: Vec<EventFilter>,
+    pub channel: Channel,
     /// The signing secret, encrypted for `id`.
     pub sealed: Vec<u8>,
     /// The data key that encrypted the secret.

@@ -133,7 +133,8 @@ fn registry_passwords_are_rekeyed_on_both_records() {
 fn webhook(world: &mut World, n: u128, key: u64) -> Reply {
     let (events, sealed) = (vec![EventFilter::All], vec![1]);
     let (url, created_by) = ("https://receiver.example/".to_owned(), "alice".to_owned());
-    let wanted = NewWebhook { id: hook(n), url, events, sealed, key: KeyId(key), created_by };
+    let wanted =
+        NewWebhook { id: hook(n), url, events, sealed, key: KeyId(key), created_by, channel: ring_state::Channel::default() };
     world.run(Command::Hook(HookCommand::Create(wanted)))
 }
 

@@ -27,6 +27,7 @@ fn create(n: u128, events: &[&str]) -> Command {
         sealed: vec![1],
         key: KeyId(0),
         created_by: "alice".into(),
+        channel: ring_state::Channel::default(),
     }))
 }
 
@@ -46,6 +47,7 @@ fn event_lines(state: &State, n: u128) -> Vec<String> {
         | HookObject::Release { name, .. }
         | HookObject::Volume { name, .. }
         | HookObject::Node { name, .. } => name.to_string(),
+        HookObject::Problem { key, .. } => key.clone(),
         HookObject::Cluster { .. } => "cluster".to_owned(),
         HookObject::Webhook { .. } => "webhook".to_owned(),
     };

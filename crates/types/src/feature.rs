@@ -186,6 +186,9 @@ features! {
         RoundRobin = "network.round_robin";
         OneOffJobs = "a job with the settings of another deployment";
         PartialReleases = "a release of single services";
+        /// The leader stores the transitions of problems, and the state keeps a timeline.
+        Problems = "an alert or a silence";
+        UnavailablePage = "unavailable_page";
     }
 }
 

@@ -30,6 +30,10 @@ pub enum HookKind {
     LeaderChanged,
     /// A user requested a test delivery.
     Test,
+    /// A problem has lasted until its alert. Requires cluster version 6.
+    ProblemOpened,
+    /// Such a problem has ended.
+    ProblemResolved,
 }
 
 words!(HookKind {
@@ -44,10 +48,30 @@ words!(HookKind {
     NodeStatusChanged = "node.status_changed",
     LeaderChanged = "cluster.leader_changed",
     Test = "webhook.test",
+    ProblemOpened = "problem.opened",
+    ProblemResolved = "problem.resolved",
 });
 
+/// The form of the requests to a webhook.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum WebhookFormat {
+    /// One signed JSON object for each event.
+    #[default]
+    Json,
+    /// A message for an incoming webhook of Slack.
+    Slack,
+    /// A message for a webhook of Discord.
+    Discord,
+    /// A message for a topic of ntfy.
+    Ntfy,
+    /// No events, but one request each minute while the cluster has a quorum.
+    Heartbeat,
+}
+
+words!(WebhookFormat { Json = "json", Slack = "slack", Discord = "discord", Ntfy = "ntfy", Heartbeat = "heartbeat" });
+
 impl HookKind {
-    /// The part before the dot: `deployment`, `release`, `node`, `cluster` or `webhook`.
+    /// The part before the dot: `deployment`, `release`, `node`, `cluster`, `problem` or `webhook`.
     pub fn family(self) -> &'static str {
         self.as_str().split('.').next().unwrap_or_default()
     }

@@ -31,8 +31,14 @@ pub(crate) async fn back_up(run: &Run, policy: &BackupPolicy, deployment: &str, 
         }
         let repository = Some(run.cluster.repository(&policy.target, &run.transfer.namespace, &copy.name)?);
         let content = copy.old.and_then(|id| state.volume(id)?.lineage.content).map(|id| id.to_string()).unwrap_or_default();
-        let backup =
-            Backup { repository, policy: Some(policy.to_wire()), deployment: deployment.to_owned(), check_part, content };
+        let backup = Backup {
+            repository,
+            policy: Some(policy.to_wire()),
+            deployment: deployment.to_owned(),
+            check_part,
+            content,
+            confirms: !is_old_agent,
+        };
         follow(run, old_data(&state, &run.transfer, copy), Work::Backup(backup), limit).await?;
     }
     run.enter(Succeeded).await
@@ -72,6 +78,7 @@ async fn replace(run: &Run) -> Result<()> {
 
 /// The agent repeats its progress each second, so `limit` applies to the time without a change.
 async fn follow(run: &Run, volume: VolumeData, work: Work, limit: Duration) -> Result<()> {
+    let confirms = matches!(&work, Work::Backup(backup) if backup.confirms);
     let mut stream = Stream::open(&run.cluster, run.transfer.node, volume, work).await?;
     let state = run.cluster.store.local_state();
     let agent = state.node(run.transfer.node).map(|node| node.info.level);
@@ -88,6 +95,9 @@ async fn follow(run: &Run, volume: VolumeData, work: Work, limit: Duration) -> R
             VolumeNote::Backup(stored) => {
                 run.cluster.commit(TransferCommand::NoteStored { id: run.transfer.id, backup: stored.id }).await?;
                 is_stored = true;
+                if confirms {
+                    stream.send(vec![1]).await.map_err(after_backup)?;
+                }
                 (stored.bytes, stored.bytes)
             }
             VolumeNote::Damage if names_damage => {

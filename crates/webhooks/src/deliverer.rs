@@ -1,4 +1,4 @@
-//! Sends one delivery to a webhook as a signed POST request.
+//! Sends a request to a webhook in its format.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -7,19 +7,22 @@ use std::time::SystemTime;
 use async_trait::async_trait;
 use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
 use reqwest::redirect::Policy;
-use reqwest::{Client, Response, StatusCode};
+use reqwest::{Client, RequestBuilder, Response, StatusCode};
 use ring_api::tls::{self, System, TlsFailure, Verifier};
 use ring_ca::pki::SecretKey;
 use ring_ca::webhook_secrets::open;
 use ring_controller::{Deliverer, DeliveryAttempt, DeliveryError};
-use ring_types::Span;
+use ring_state::{State, Webhook};
+use ring_types::{Span, WebhookFormat};
 use rustls::ClientConfig;
+use serde_json::Value;
+use url::Url;
 
-use super::WebhookOptions;
 use super::payload::payload;
 use super::resolver::{self, GuardedResolver, Resolver};
 use super::signature::signature;
 use super::url_check::check_url;
+use super::{WebhookOptions, chat};
 
 /// Highest number of bytes that are read from a response, so that the connection can be reused. The content is dropped.
 const MAX_ANSWER: usize = 4 << 10;
@@ -55,21 +58,79 @@ impl HttpDeliverer {
         Self { client: client.map_err(|error| root_cause(&error)), secret, options }
     }
 
-    async fn send(&self, attempt: &DeliveryAttempt) -> Result<Response, String> {
-        let client = self.client.as_ref().map_err(|reason| format!("this control node cannot send: {reason}"))?;
+    /// Tells an outside monitor that the cluster works.
+    ///
+    /// # Errors
+    /// [`DeliveryError`] when the monitor did not accept the request.
+    pub async fn heartbeat(&self, state: &State, webhook: &Webhook) -> Result<(), DeliveryError> {
+        let request = self.sealed_url(state, webhook).and_then(|url| Ok(self.client()?.get(url)));
+        self.send(request).await
+    }
+
+    fn client(&self) -> Result<&Client, String> {
+        self.client.as_ref().map_err(|reason| format!("this control node cannot send: {reason}"))
+    }
+
+    fn sealed_url(&self, state: &State, webhook: &Webhook) -> Result<Url, String> {
+        let address = open(&self.secret, state, webhook).map_err(|error| format!("webhook address: {error}"))?;
+        check_url(&String::from_utf8_lossy(&address), self.options.allow_local)
+    }
+
+    fn request(&self, attempt: &DeliveryAttempt) -> Result<RequestBuilder, String> {
+        let (client, url) = (self.client()?, || self.sealed_url(&attempt.state, &attempt.webhook));
+        let events: Vec<_> = std::iter::once(&attempt.delivery).chain(&attempt.merged).map(|one| &*one.event).collect();
+        let post = |url: Url, body: Value| client.post(url).header(CONTENT_TYPE, "application/json").body(body.to_string());
+        Ok(match attempt.webhook.channel.format.unwrap_or_default() {
+            WebhookFormat::Json => self.signed_request(attempt)?,
+            WebhookFormat::Heartbeat => client.get(url()?),
+            WebhookFormat::Slack => post(url()?, chat::slack(&chat::message(&events))),
+            WebhookFormat::Discord => {
+                // Without this parameter, Discord confirms a message before it has stored it.
+                let mut url = url()?;
+                url.query_pairs_mut().append_pair("wait", "true");
+                post(url, chat::discord(&chat::message(&events)))
+            }
+            WebhookFormat::Ntfy => {
+                let is_critical = events.last().is_some_and(|event| event.after.as_deref() == Some("critical"));
+                let request = client.post(url()?).header(CONTENT_TYPE, "text/plain; charset=utf-8").header("X-Title", "ring");
+                request.header("X-Priority", if is_critical { "high" } else { "default" }).body(chat::message(&events))
+            }
+        })
+    }
+
+    fn signed_request(&self, attempt: &DeliveryAttempt) -> Result<RequestBuilder, String> {
         // The address was checked when the webhook was created, but perhaps with other settings.
         let url = check_url(&attempt.webhook.url, self.options.allow_local)?;
         let payload = payload(attempt);
         let body = serde_json::to_vec(&payload).map_err(|error| format!("cannot encode the event: {error}"))?;
         let secret = open(&self.secret, &attempt.state, &attempt.webhook).map_err(|error| format!("webhook secret: {error}"))?;
-        let request = client
+        Ok(self
+            .client()?
             .post(url)
             .header(CONTENT_TYPE, "application/json")
             .header("X-Ring-Event", &payload.kind)
             .header("X-Ring-Delivery", payload.delivery.to_string())
             .header("X-Ring-Signature", signature(&secret, &body))
-            .body(body);
-        request.send().await.map_err(|error| self.explain_error(&error))
+            .body(body))
+    }
+
+    async fn send(&self, request: Result<RequestBuilder, String>) -> Result<(), DeliveryError> {
+        // The address can be a password, and errors are stored.
+        let sent = async { request?.send().await.map_err(|error| self.explain_error(&error.without_url())) }.await;
+        let mut response = sent.map_err(|reason| reason.chars().take(MAX_ERROR).collect::<String>())?;
+        let status = response.status();
+        let mut read = 0;
+        while read < MAX_ANSWER {
+            match response.chunk().await {
+                Ok(Some(chunk)) => read += chunk.len(),
+                Ok(None) | Err(_) => break,
+            }
+        }
+        match status {
+            _ if status.is_success() => Ok(()),
+            _ if status.is_redirection() => Err(format!("answered {status}: redirects are not followed").into()),
+            _ => Err(DeliveryError { reason: format!("answered {status}"), retry_after: requested_pause(&response) }),
+        }
     }
 
     fn explain_error(&self, error: &reqwest::Error) -> String {
@@ -85,21 +146,7 @@ impl HttpDeliverer {
 #[async_trait]
 impl Deliverer for HttpDeliverer {
     async fn deliver(&self, attempt: DeliveryAttempt) -> Result<(), DeliveryError> {
-        let sent = self.send(&attempt).await;
-        let mut response = sent.map_err(|reason| reason.chars().take(MAX_ERROR).collect::<String>())?;
-        let status = response.status();
-        let mut read = 0;
-        while read < MAX_ANSWER {
-            match response.chunk().await {
-                Ok(Some(chunk)) => read += chunk.len(),
-                Ok(None) | Err(_) => break,
-            }
-        }
-        match status {
-            _ if status.is_success() => Ok(()),
-            _ if status.is_redirection() => Err(format!("answered {status}: redirects are not followed").into()),
-            _ => Err(DeliveryError { reason: format!("answered {status}"), retry_after: requested_pause(&response) }),
-        }
+        self.send(self.request(&attempt)).await
     }
 }
 

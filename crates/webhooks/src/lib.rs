@@ -3,6 +3,7 @@
 //! The `controller` crate decides when to send and retry. Pending deliveries are part of the state.
 
 mod blocked_addresses;
+mod chat;
 mod deliverer;
 mod payload;
 mod resolver;

@@ -33,6 +33,10 @@ pub fn object(object: &ring_state::HookObject) -> HookObject {
         Of::Volume { id, namespace, name } => ("volume", id.to_string(), Some(namespace), Some(name)),
         Of::Node { id, name } => ("node", id.to_string(), None, Some(name)),
         Of::Cluster { id } => ("cluster", id.to_string(), None, None),
+        Of::Problem { subject, key } => {
+            let (namespace, name) = (subject.namespace.as_ref().map(ToString::to_string), Some(subject.name.clone()));
+            return HookObject { kind: subject.kind.to_string(), id: key.clone(), namespace, name };
+        }
         Of::Webhook { id } => ("webhook", id.to_string(), None, None),
     };
     let (namespace, name) = (namespace.map(ToString::to_string), name.map(ToString::to_string));

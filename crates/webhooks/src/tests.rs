@@ -113,6 +113,7 @@ impl Sender {
             dropped: 0,
             dropped_at: None,
             version: Revision(1),
+            channel: ring_state::Channel::default(),
         };
         let event = HookEvent {
             kind: HookKind::NodeStatusChanged,
@@ -139,6 +140,7 @@ impl Sender {
             cluster: ClusterId(Uuid::from_u128(9)),
             webhook: Arc::new(webhook),
             delivery: Arc::new(delivery),
+            merged: Vec::new(),
             state: State::default(),
         }
     }

@@ -19,7 +19,7 @@ fn an_empty_start_keeps_the_restored_volume_and_names_the_other_one() {
     shop.write("1");
     shop.back_up("");
     let lost = shop.lose_host();
-    shop.wait_output("status", "volume test/cache: its node");
+    shop.wait_output("status", "volume test/cache lacks its data: its node");
     let partly = shop.run("volume restore --lost --yes");
     assert!(partly.code == Some(1) && partly.stderr.contains("test/cache: no backup"), "{partly:?}");
     let started = shop.ok("start test/db --empty");

@@ -70,8 +70,7 @@ fn a_push_repairs_an_image_without_an_intact_copy(cluster: &Cluster, laptop: &Wo
     let id = cluster.get_any("/deployments?name=early").unwrap()[0]["id"].as_str().unwrap().to_owned();
     let job = cluster.wait_deployment(&id, "the advice to push", |job| job.to_string().contains("ring image push")).unwrap();
     assert!(job["instances"].as_array().unwrap().iter().all(|one| one["started_at"].is_null()), "{job}");
-    let status = laptop.ring.line("status").unwrap();
-    assert!(status.stdout.contains("ruined"), "{status:?}");
+    wait::until(IN_TIME, "the missing image", || laptop.ring.line("status").unwrap().stdout.contains("ruined")).unwrap();
 
     image.push(&laptop.ring, "shop").ok().unwrap();
     image.assert_runs(&laptop.ring);

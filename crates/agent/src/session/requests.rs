@@ -117,7 +117,7 @@ async fn answer(context: &Arc<Context>, instances: &Instances, agent_request: &Q
         let progress = context.disks.prune(request).await.map_err(|error| RequestError { error, not_found: false })?;
         return Ok(answer::About::PruneImages(progress));
     }
-    if let Some(result) = answer_for_logs(context, instances, agent_request).await {
+    if let Some(result) = answer_for_past(context, instances, agent_request).await {
         return result.map_err(|error| RequestError { error, not_found: false });
     }
     let not_found =
@@ -148,6 +148,8 @@ async fn answer(context: &Arc<Context>, instances: &Instances, agent_request: &Q
             | About::SearchLogs(_)
             | About::NextLogPage(_)
             | About::EndLogSearch(_)
+            | About::Usage(_)
+            | About::Requests(_)
             | About::DeleteLogs(_),
         )
         | None => {
@@ -157,12 +159,14 @@ async fn answer(context: &Arc<Context>, instances: &Instances, agent_request: &Q
 }
 
 /// None when the request is about something else.
-async fn answer_for_logs(context: &Context, instances: &Instances, request: &Question) -> Option<Result<answer::About, String>> {
+async fn answer_for_past(context: &Context, instances: &Instances, request: &Question) -> Option<Result<answer::About, String>> {
     let (archive, searches) = (&context.disks.archive, &context.searches);
     Some(match request.about.as_ref()? {
         About::SearchLogs(search) => searches.start(archive, instances, search.clone()).await.map(answer::About::LogPage),
         About::NextLogPage(search) => searches.next_page(*search).await.map(answer::About::LogPage),
         About::EndLogSearch(search) => Ok(answer::About::LogPage(searches.end(*search))),
+        About::Usage(query) => context.history.answer(query.clone()).await.map(answer::About::Usage),
+        About::Requests(search) => context.ingress.search_requests(search.clone()).await.map(answer::About::Requests),
         About::DeleteLogs(selection) => archive.delete(selection.clone()).await.map(answer::About::LogsDeleted),
         _ => return None,
     })

@@ -1,5 +1,6 @@
 //! Creates, lists, deletes and restores backups.
 
+use std::io::Read as _;
 use std::sync::Arc;
 
 use ring_backup::{Access, Keep, Repository, Target};
@@ -11,13 +12,14 @@ use ring_types::{
     BackupLocation, BackupMode, BackupPolicy, BucketOptions, Retention, StoredBackup, Timestamp, VolumeId, VolumeNote,
 };
 
-use super::job::Job;
+use super::job::{CANCELLED, Job};
+use super::pipe::Input;
 use super::{Result, UNSUPPORTED, dump, folder, marks, pause};
 
 /// A check reads one of this many parts of the stored data.
 const CHECK_PARTS: u32 = 10;
 
-pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), request: Backup) -> Result<()> {
+pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), request: Backup, mut input: Input) -> Result<()> {
     let policy = BackupPolicy::from_wire(request.policy.ok_or(UNSUPPORTED)?)?;
     let place = request.repository.ok_or(UNSUPPORTED)?;
     let _only_writer = lock(job, &place)?;
@@ -65,6 +67,10 @@ pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), re
         }
     }
     job.note(&VolumeNote::Backup(stored(&repository.commit(draft, &tags)?)))?;
+    // The leader confirms only a backup that no user has cancelled, perhaps to save an older one.
+    if request.confirms {
+        input.read_exact(&mut [0]).map_err(|_| CANCELLED)?;
+    }
     // The check comes first, because an old backup can be the only intact one.
     match request.check_part {
         0 => {}

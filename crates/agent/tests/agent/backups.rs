@@ -24,8 +24,14 @@ fn repository(host: &Host) -> BackupRepository {
 
 fn back_up(host: &Host, stream: u64, mode: BackupMode, max_pause: Span) {
     let policy = Some(BackupPolicy { max_pause: Some(max_pause), ..BackupPolicy::new("disk".into(), mode) }.to_wire());
-    let backup =
-        Backup { content: String::new(), repository: Some(repository(host)), policy, deployment: "job".into(), check_part: 1 };
+    let backup = Backup {
+        content: String::new(),
+        repository: Some(repository(host)),
+        policy,
+        deployment: "job".into(),
+        check_part: 1,
+        confirms: false,
+    };
     open(host, stream, "data-0", Work::Backup(backup));
 }
 
@@ -61,6 +67,24 @@ async fn frozen(max_pause: Span) -> Host {
 async fn thaws(host: &Host) {
     host.runtime.release(WRITER);
     host.poll("the thaw", || !host.runtime.is_frozen(WRITER)).await;
+}
+
+#[tokio::test]
+async fn a_backup_without_the_confirmation_of_the_leader_deletes_no_older_one() {
+    let host = with_data(member()).await;
+    back_up(&host, 1, BackupMode::Live, LONG);
+    let first = stored(&host, 1).await;
+    let keep = ring_types::Retention { last: 1, ..ring_types::Retention::default() };
+    let policy = Some(BackupPolicy { keep, ..BackupPolicy::new("disk".into(), BackupMode::Live) }.to_wire());
+    open(
+        &host,
+        2,
+        "data-0",
+        Work::Backup(Backup { repository: Some(repository(&host)), policy, confirms: true, ..Backup::default() }),
+    );
+    host.poll("the stored backup", || notes(&host, 2).iter().any(|note| matches!(note, VolumeNote::Backup(_)))).await;
+    let all = list(&host).await;
+    assert_eq!((all.len(), &all[0].id), (2, &first[0].id));
 }
 
 #[tokio::test]

@@ -19,6 +19,7 @@ mod long_poll;
 mod network;
 mod nodes;
 mod ordered;
+mod problems;
 mod proxy;
 mod relay;
 mod releases;

@@ -12,6 +12,7 @@ mod disk;
 mod dns_zone;
 mod exit;
 mod health_check;
+mod history;
 mod image;
 mod index;
 mod ingress;
@@ -26,6 +27,7 @@ mod one_off;
 mod options;
 mod overview;
 mod plan;
+mod problems;
 mod rebalance;
 mod release;
 mod route_spec;
@@ -59,6 +61,7 @@ pub use disk::{NodeDisk, PruneImages, PrunedImage, PrunedImages};
 pub use dns_zone::{CreateDnsZone, DnsZone};
 pub use exit::ExitStatus;
 pub use health_check::{HealthCheckResult, HealthCheckStatus};
+pub use history::{FoundRequests, LoggedRequest, MissingNode, UsageHistory, UsagePoint, UsageSeries};
 pub use image::{BlobUpload, CommitImage, FindMissingBlobs, Image, ImageCommit, NodePlatform};
 pub use index::{IndexCounts, JobIndex};
 pub use ingress::{
@@ -81,6 +84,7 @@ pub use overview::{OverviewRow, OverviewUpdate};
 pub use plan::{
     ApplyAnswer, FieldChange, Manner, NOT_SHOWN, PlanReply, PlannedConfig, PlannedDeployment, PlannedInstance, PlannedNamespace,
 };
+pub use problems::{OpenProblem, PriorRelease, PutSilence, Silence, Subject, TimelineEvent};
 pub use rebalance::{Move, MoveState, Rebalance, RebalanceRequest};
 pub use release::{
     AbortRelease, AppliedRelease, AppliedSecret, ApplyDetails, PlanDetails, PromoteRelease, Release, ReleaseChange,
@@ -98,7 +102,9 @@ pub use trust::{
 };
 pub use verdict::{Cause, Phase, Verdict};
 pub use volume::{CreateVolume, Volume};
-pub use webhook::{CreateWebhook, Delivery, DeliveryState, HookObject, HookPayload, Redelivered, Webhook};
+pub use webhook::{
+    CreateWebhook, Delivery, DeliveryState, HookObject, HookPayload, Redelivered, Webhook, WebhookDetails, WebhookRequest,
+};
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -67,10 +67,58 @@ impl std::fmt::Debug for CreateWebhook {
     }
 }
 
+/// A webhook with its format.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct WebhookDetails {
+    /// The webhook. For other formats than `json`, `url` is only the origin of the address.
+    #[serde(flatten)]
+    pub webhook: Webhook,
+    /// `slack`, `discord`, `ntfy` or `heartbeat`. Absent for `json`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub format: Option<String>,
+    /// The namespaces whose events it receives. Absent for all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub namespaces: Vec<String>,
+}
+
+impl From<Webhook> for WebhookDetails {
+    fn from(webhook: Webhook) -> Self {
+        Self { webhook, format: None, namespaces: Vec::new() }
+    }
+}
+
+/// Body of `POST /webhooks`, with the fields that [`CreateWebhook`] lacks.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct WebhookRequest {
+    /// Address that receives the events, `http` or `https`.
+    pub url: String,
+    /// Selected events. The default is all events for `json`, and `problem.*` for a chat.
+    #[serde(default)]
+    pub events: Vec<String>,
+    /// Secret that signs the deliveries of the format `json`. Without it, ring generates a secret and returns it once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret: Option<String>,
+    /// `json`, `slack`, `discord`, `ntfy` or `heartbeat`. The default is `json`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub format: Option<String>,
+    /// Only events of these namespaces, and those without a namespace. The default is all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub namespaces: Vec<String>,
+}
+
+impl std::fmt::Debug for WebhookRequest {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("WebhookRequest").field("format", &self.format).field("events", &self.events).finish_non_exhaustive()
+    }
+}
+
 /// The object of an event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct HookObject {
-    /// `deployment`, `node`, `cluster` or `webhook`.
+    /// `deployment`, `node`, `cluster`, `webhook`, or another kind of the subject of a problem.
     #[serde(rename = "type")]
     pub kind: String,
     /// Id.

@@ -19,6 +19,7 @@ pub(super) const ROWS: &[Row] = &[
     ("Route", "basic_auth", "routes: [{host: a.test, port: 81, basic_auth: users}]", |d| d.spec.routes[0].rules.basic_auth.as_deref() == Some("users")),
     ("Route", "compress", "routes: [{host: a.test, port: 81, compress: true}]", |d| d.spec.routes[0].rules.compress),
     ("Route", "response_headers", "routes: [{host: a.test, port: 81, response_headers: {X-Version: 1.10, Server: ''}}]", |d| d.spec.routes[0].rules.response_headers["X-Version"] == "1.10"),
+    ("Route", "unavailable_page", "routes: [{host: a.test, port: 81, unavailable_page: <h1>Soon</h1>}]", |d| d.spec.routes[0].rules.unavailable_page.as_deref() == Some("<h1>Soon</h1>")),
     ("Route", "rate_limit", LIMITED, |d| d.spec.routes[0].rules.rate_limit.is_some()),
     ("Rate limit", "requests", LIMITED, |d| d.spec.routes[0].rules.rate_limit.unwrap().requests == 100),
     ("Rate limit", "per", LIMITED, |d| d.spec.routes[0].rules.rate_limit.unwrap().per.0 == 60_000),

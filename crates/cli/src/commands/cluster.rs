@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
-use ring_api::model::{ClusterStatus, CreateJoinToken, JoinRole, Member, MemberRole, NodeDetails, NodeProblem};
+use ring_api::model::{ClusterStatus, CreateJoinToken, JoinRole, Member, MemberRole, NodeDetails, NodeProblem, OpenProblem};
 use ring_types::{MemberId, Span};
 use serde::Serialize;
 
@@ -22,6 +22,7 @@ use crate::format::{Format, ListArgs, OutputArgs};
 use crate::node::{ClusterInit, ClusterJoin, ClusterRecover, JoinAs};
 use crate::output::{ListView, ObjectView, Reply, TerminalInfo, View};
 use crate::resolve::resolve;
+use crate::rows::problem_list;
 use crate::time::{format_time, parse_duration};
 
 /// Timeout for the nodes and backups in the status.
@@ -121,7 +122,7 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<Re
         }
         ClusterCommand::Ca(command) => authority::run(&client, command).await,
         ClusterCommand::Token(command) => token(&client, command).await,
-        ClusterCommand::Status(output) => status(&client, output).await,
+        ClusterCommand::Status(output) => status(&client, output.format, None, false).await,
         ClusterCommand::Members(args) => show_list(args, async || client.members().await).await,
         ClusterCommand::Promote(args) => {
             let member = find(&client, &args.member).await?;
@@ -152,11 +153,21 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<Re
     }
 }
 
-pub(crate) async fn status(client: &Client, output: OutputArgs) -> Result<Reply, CliError> {
+/// `check` turns a critical problem into exit code 1.
+pub(crate) async fn status(client: &Client, format: Format, namespace: Option<&str>, check: bool) -> Result<Reply, CliError> {
     let status = client.cluster().await?;
-    // The status also has to appear without a quorum, and for users who may not read nodes.
-    let (nodes, (backup_problems, unread_backups), images) = if status.quorum {
-        let client = client.clone().with_patience(single_attempt(PROBLEMS_TIMEOUT));
+    let client = client.clone().with_patience(single_attempt(PROBLEMS_TIMEOUT));
+    // The status also has to appear without a quorum, from an older control node, and for users who may not read problems.
+    let (problems, unread_problems) = match if status.quorum { Some(client.problems(namespace).await) } else { None } {
+        Some(Err(error)) if check => return Err(super::past::or_too_old(error)),
+        Some(Err(error)) => (None, error.retryable().then(|| format!("cannot read the problems: {error}"))),
+        Some(Ok(problems)) => (Some(problems), None),
+        None => (None, None),
+    };
+    let is_critical = problems.as_ref().is_none_or(|all| all.iter().any(|one| one.critical));
+    // Programs read the separate lists of earlier releases.
+    let (nodes, (backup_problems, unread_backups), images) = if status.quorum && (problems.is_none() || format.is_for_programs())
+    {
         tokio::join!(client.nodes_with_details(), backup_problems(&client), client.images(None))
     } else {
         (Ok(Vec::new()), (Vec::new(), None), Ok(Vec::new()))
@@ -169,7 +180,9 @@ pub(crate) async fn status(client: &Client, output: OutputArgs) -> Result<Reply,
     let unread_images =
         images.as_ref().err().filter(|error| error.retryable()).map(|error| format!("cannot read the stored images: {error}"));
     let image_problems = missing_lines(&images.unwrap_or_default());
-    Ok(Reply::view(StatusView { status, nodes: nodes.unwrap_or_default(), backup_problems, image_problems }, output.format)
+    Ok(Reply::view(StatusView { status, problems, nodes: nodes.unwrap_or_default(), backup_problems, image_problems }, format)
+        .exit(u8::from(check && is_critical))
+        .warn(unread_problems)
         .warn(unread)
         .warn(unread_backups)
         .warn(unread_images))
@@ -266,12 +279,14 @@ fn describe_level(status: &ClusterStatus) -> String {
 /// The view of `ring cluster status`, for tests.
 #[cfg(test)]
 pub(crate) fn status_view(status: ClusterStatus) -> impl View {
-    StatusView { status, nodes: Vec::new(), backup_problems: Vec::new(), image_problems: Vec::new() }
+    StatusView { status, problems: None, nodes: Vec::new(), backup_problems: Vec::new(), image_problems: Vec::new() }
 }
 
-/// The cluster status: properties, followed by a table of the control nodes.
+/// The cluster status: problems, properties, and a table of the control nodes.
 struct StatusView {
     status: ClusterStatus,
+    /// None if the control node has not sent the list.
+    problems: Option<Vec<OpenProblem>>,
     nodes: Vec<NodeDetails>,
     backup_problems: Vec<String>,
     image_problems: Vec<String>,
@@ -282,6 +297,8 @@ struct StatusView {
 struct StatusObject<'a> {
     #[serde(flatten)]
     status: &'a ClusterStatus,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problems: Option<&'a [OpenProblem]>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     node_problems: BTreeMap<&'a str, &'a [NodeProblem]>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
@@ -297,7 +314,14 @@ impl View for StatusView {
             let affected = self.nodes.iter().filter(|details| !details.problems.is_empty());
             let node_problems = affected.map(|details| (details.node.name.as_str(), details.problems.as_slice())).collect();
             let Self { backup_problems, image_problems, .. } = self;
-            return ObjectView(StatusObject { status, node_problems, backup_problems, image_problems }).render(format, terminal);
+            return ObjectView(StatusObject {
+                status,
+                problems: self.problems.as_deref(),
+                node_problems,
+                backup_problems,
+                image_problems,
+            })
+            .render(format, terminal);
         }
         let name = |id: MemberId| status.members.iter().find(|m| m.id == id).map_or("?", |m| m.name.as_str());
         let leader = status.leader.map_or_else(|| "none".to_owned(), |id| format!("{} ({id})", name(id)));
@@ -313,7 +337,8 @@ impl View for StatusView {
         ];
         let authority = (!status.authority.is_empty()).then(|| ("authority", status.authority.clone()));
         let level = (status.level < status.level_of_release).then(|| describe_level(status));
-        let mut lines: Vec<_> = facts.iter().chain(&authority).map(|(what, value)| format!("{what:<12}  {value}")).collect();
+        let mut lines: Vec<_> = self.problems.iter().map(|all| problem_list(all) + "\n").collect();
+        lines.extend(facts.iter().chain(&authority).map(|(what, value)| format!("{what:<12}  {value}")));
         let rotation = status
             .authority_rotation
             .iter()

@@ -1,16 +1,19 @@
 //! `ring webhook`: webhooks and their deliveries.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
-use ring_api::model::{CreateWebhook, DeliveryState, Redelivered};
-use ring_types::EventFilter;
+use ring_api::model::{Delivery, DeliveryState, Redelivered, WebhookRequest};
+use ring_types::{EventFilter, HookKind, WebhookFormat, WebhookId};
+use tokio::time::{Instant, sleep};
 
 use super::namespaced::for_each_id;
 use super::secret::{read_file, read_stdin};
 use super::watch::show_list;
 use crate::amounts::counted;
+use crate::completion::{NamesOf, names};
 use crate::context::Context;
 use crate::error::{CliError, did_you_mean};
 use crate::format::{ListArgs, OutputArgs};
@@ -18,6 +21,10 @@ use crate::output::{ListView, ObjectView, Reply};
 use crate::resolve::resolve;
 use crate::suggest::closest_name;
 use crate::value_parsers::enum_parser;
+
+/// Longer than an attempt in progress and that of the test together.
+const TEST_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// `ring webhook`
 #[derive(Debug, Subcommand)]
@@ -31,7 +38,7 @@ pub(crate) enum WebhookCommand {
     Inspect(Inspect),
     /// Delete a webhook and its pending deliveries
     Delete(Delete),
-    /// Send a test event
+    /// Send a test event, and wait until the receiver has accepted it
     Test(WebhookRef),
     /// List pending deliveries, and dead letters with their errors
     Deliveries(Deliveries),
@@ -42,9 +49,19 @@ pub(crate) enum WebhookCommand {
 #[derive(Debug, Args)]
 pub(crate) struct Create {
     /// Address of the receiver: http or https
-    url: String,
+    #[arg(required_unless_present = "url_file")]
+    url: Option<String>,
+    /// File with the address, because that of a chat is a password; '-' reads standard input
+    #[arg(long, value_name = "FILE", conflicts_with = "url")]
+    url_file: Option<PathBuf>,
+    /// json: signed events; slack, discord or ntfy: alerts; heartbeat: one request each minute for an outside monitor
+    #[arg(long, default_value = "json", value_parser = enum_parser(WebhookFormat::ALL, WebhookFormat::as_str), hide_possible_values = true)]
+    format: WebhookFormat,
+    /// Only events of this namespace, and those of nodes; can be repeated
+    #[arg(short, long = "namespace", value_name = "NAMESPACE", add = names(NamesOf::Namespaces))]
+    namespaces: Vec<String>,
     /// Events to send: a kind such as deployment.scaled, a family such as node.*, or * for all events; can be repeated [default:
-    /// *]
+    /// *, and problem.* for a chat]
     #[arg(short, long = "event", value_name = "KIND", value_parser = parse_event_filter)]
     events: Vec<EventFilter>,
     /// Secret that signs the events; without this option and --secret-file, ring generates one
@@ -105,11 +122,10 @@ pub(crate) async fn run(context: &Context, command: WebhookCommand) -> Result<Re
     let client = context.client()?;
     match command {
         WebhookCommand::Create(args) => create(&client, args).await,
-        WebhookCommand::List(args) => show_list(args, async || client.webhooks().await).await,
+        WebhookCommand::List(args) => show_list(args, async || client.webhooks_with_details().await).await,
         WebhookCommand::Inspect(args) => {
-            let webhooks = client.webhooks().await?;
-            let webhook = client.webhook(resolve(&webhooks, &args.id)?.id).await?;
-            Ok(Reply::view(ObjectView(webhook), args.output.format))
+            let webhooks = client.webhooks_with_details().await?;
+            Ok(Reply::view(ObjectView(resolve(&webhooks, &args.id)?.clone()), args.output.format))
         }
         WebhookCommand::Delete(args) => {
             let webhooks = client.webhooks().await?;
@@ -123,9 +139,13 @@ pub(crate) async fn run(context: &Context, command: WebhookCommand) -> Result<Re
         WebhookCommand::Test(args) => {
             let webhooks = client.webhooks().await?;
             let webhook = resolve(&webhooks, &args.id)?;
-            client.test_webhook(webhook.id).await?;
-            let next = format!("show the result with: ring webhook deliveries {}", webhook.id);
-            Ok(Reply::line(format!("sending a test event to {}", webhook.url)).note(next))
+            match test(&client, webhook.id).await? {
+                None => Ok(Reply::line(format!("{} has accepted a test event", webhook.url))),
+                Some(error) => Err(CliError::failed(
+                    format!("the test event did not reach {}: {error}", webhook.url),
+                    format!("see: ring webhook deliveries {}", webhook.id),
+                )),
+            }
         }
         WebhookCommand::Deliveries(args) => {
             let webhooks = client.webhooks().await?;
@@ -136,20 +156,45 @@ pub(crate) async fn run(context: &Context, command: WebhookCommand) -> Result<Re
     }
 }
 
+/// Returns the error of the first attempt.
+async fn test(client: &Client, id: WebhookId) -> Result<Option<String>, CliError> {
+    let earlier = client.deliveries(id, None).await?.iter().map(|one| one.number).max();
+    client.test_webhook(id).await?;
+    let deadline = Instant::now() + TEST_TIMEOUT;
+    loop {
+        let is_test = |one: &Delivery| one.kind == HookKind::Test.as_str() && Some(one.number) > earlier;
+        match client.deliveries(id, None).await?.into_iter().find(is_test) {
+            None => return Ok(None),
+            Some(failed) if failed.attempts > 0 => return Ok(Some(failed.error)),
+            Some(_) if Instant::now() > deadline => return Ok(Some("it still waits for its first attempt".to_owned())),
+            Some(_) => sleep(POLL_INTERVAL).await,
+        }
+    }
+}
+
 async fn create(client: &Client, args: Create) -> Result<Reply, CliError> {
-    let secret = match (args.secret, &args.secret_file) {
-        (Some(secret), _) => Some(secret),
-        (None, Some(path)) if path.as_os_str() != "-" => Some(read_file(path)?),
-        (None, Some(_)) => Some(read_stdin()?),
-        (None, None) => None,
-    };
-    let events = args.events.iter().map(ToString::to_string).collect();
-    let created = client.create_webhook(&CreateWebhook { url: args.url, events, secret }).await?.object;
+    let read = |path: &PathBuf| if path.as_os_str() == "-" { read_stdin() } else { read_file(path) };
+    let mut request = WebhookRequest::default();
+    request.url = args.url_file.as_ref().map(read).transpose()?.or(args.url).unwrap_or_default();
+    request.url = request.url.trim_start_matches('\u{feff}').trim().to_owned();
+    request.secret = args.secret_file.as_ref().map(read).transpose()?.or(args.secret);
+    (request.events, request.namespaces) = (args.events.iter().map(ToString::to_string).collect(), args.namespaces);
+    request.format = (args.format != WebhookFormat::Json).then(|| args.format.to_string());
+    let created = client.add_webhook(&request).await?.object.webhook;
     let message = format!("webhook {} created (id {})", created.url, created.id);
-    Ok(match created.secret {
-        Some(secret) => Reply::line(secret).note(format!("{message}; its secret is not shown again")),
-        None => Reply::line(message),
-    })
+    if let Some(secret) = created.secret {
+        return Ok(Reply::line(secret).note(format!("{message}; its secret is not shown again")));
+    }
+    if request.format.is_none() {
+        return Ok(Reply::line(message));
+    }
+    // A wrong address would otherwise show only when an alert is missing.
+    if let Some(error) = test(client, created.id).await? {
+        client.delete_webhook(created.id).await?;
+        let message = format!("no webhook was created, because the test did not reach {}: {error}", created.url);
+        return Err(CliError::failed(message, "check the address and --format"));
+    }
+    Ok(Reply::line(format!("{message}; it has accepted a test")))
 }
 
 async fn redeliver(client: &Client, args: Redeliver) -> Result<Reply, CliError> {

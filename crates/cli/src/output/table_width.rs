@@ -14,6 +14,8 @@ use crate::time::format_age;
 const MIN_ID_WIDTH: usize = 8;
 /// Minimum width of a truncated text.
 const MIN_TEXT_WIDTH: usize = 10;
+/// The width for a message that is worth an optional column.
+const MESSAGE_WIDTH: usize = 40;
 /// Space between two columns.
 const GAP: usize = 2;
 
@@ -38,7 +40,7 @@ impl TableCells {
     pub(super) fn fit_width(&mut self, width: usize, now: Timestamp, optional: &[&str]) {
         self.shorten_cells(width, now);
         for name in optional {
-            if self.min_width() > width {
+            if self.min_width() + self.room_for_message() > width {
                 self.drop_column(name);
             }
         }
@@ -83,6 +85,12 @@ impl TableCells {
     fn min_width(&self) -> usize {
         let savings = |column: &usize| self.column_width(*column).saturating_sub(self.min_column_width(*column));
         self.width() - self.columns().filter(|column| self.is_truncatable(*column)).map(|column| savings(&column)).sum::<usize>()
+    }
+
+    /// A message names a cause, so optional columns give way to more than its start.
+    fn room_for_message(&self) -> usize {
+        let column = self.headers.iter().position(|header| *header == "Message").filter(|column| self.is_truncatable(*column));
+        column.map_or(0, |column| self.column_width(column).min(MESSAGE_WIDTH).saturating_sub(self.min_column_width(column)))
     }
 
     fn min_column_width(&self, column: usize) -> usize {

@@ -3,7 +3,7 @@
 use ring_api::manifest::Node as Tree;
 use ring_api::model::{
     ClusterStatus, Config, Delivery, DeploymentEvent, HealthCheckResult, JoinToken, Member, Namespace, Secret, Token, User,
-    Webhook,
+    WebhookDetails,
 };
 use serde::de::DeserializeOwned;
 
@@ -136,7 +136,11 @@ fn webhooks_and_deliveries() {
           {{id: 2a2b0000-0000-5000-8000-000000000001, number: 78, state: pending, kind: cluster.leader_changed, at: {time},
            object: {{type: cluster, id: {ID}}}, attempts: 0, next_at: {time}}}]"
     );
-    insta::assert_snapshot!(format!("{}\n\n{}", table_and_wide::<Webhook>(&webhooks), table_and_wide::<Delivery>(&deliveries)));
+    insta::assert_snapshot!(format!(
+        "{}\n\n{}",
+        table_and_wide::<WebhookDetails>(&webhooks),
+        table_and_wide::<Delivery>(&deliveries)
+    ));
 }
 
 #[test]

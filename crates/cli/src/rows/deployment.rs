@@ -52,6 +52,28 @@ impl View for DeploymentView {
     }
 }
 
+/// The fields that say whether a deployment works.
+pub(crate) fn deployment_summary(details: &DeploymentDetails, canary: Option<&Canary>) -> String {
+    let deployment = &details.deployment;
+    let facts = [
+        ("name", deployment.full_name()),
+        ("id", deployment.id.to_string()),
+        ("status", status_word(deployment).to_owned()),
+        ("message", reason_and_conditions(deployment)),
+        (if deployment.kind == Kind::Job { "result" } else { "ready" }, replicas(deployment)),
+        ("restarts", if deployment.restart_count > 0 { deployment.restart_count.to_string() } else { String::new() }),
+        ("image", short_image(&deployment.image).to_owned()),
+        ("release", details.release.clone().unwrap_or_default()),
+        ("canary", canary.map(canary_summary).unwrap_or_default()),
+    ];
+    facts
+        .iter()
+        .filter(|(_, value)| !value.is_empty())
+        .map(|(name, value)| format!("{name:<8}  {value}"))
+        .collect::<Vec<_>>()
+        .join("\n")
+}
+
 /// The fields of a deployment that the released model lacks or cannot express, by path.
 fn only_in_manifest(details: &DeploymentDetails) -> BTreeMap<String, &Value> {
     let Some(manifest) = &details.manifest else { return BTreeMap::new() };

@@ -28,12 +28,12 @@ impl Row for InstanceRow<'_> {
         ("Image", false),
         ("Kind", true),
         ("Runtime", true),
-        ("Restarts", true),
+        ("Restarts", false),
         ("Address", true),
         ("Message", false),
     ];
     const OPTIONAL: &'static [&'static str] = &["Image", "Started"];
-    const OMIT_EMPTY: &'static [&'static str] = &["Image", "Message"];
+    const OMIT_EMPTY: &'static [&'static str] = &["Image", "Restarts", "Message"];
 
     fn cells(&self) -> Vec<Cell> {
         let (deployment, instance) = (self.deployment, self.instance);
@@ -47,7 +47,7 @@ impl Row for InstanceRow<'_> {
             Cell::keep_end(short_image(&deployment.image)),
             deployment.kind.as_str().into(),
             deployment.runtime.as_str().into(),
-            deployment.restart_count.to_string().into(),
+            if deployment.restart_count > 0 { deployment.restart_count.to_string().into() } else { "".into() },
             instance.and_then(|instance| instance.address.as_deref()).unwrap_or_default().into(),
             Cell::keep_start(message(deployment, instance)),
         ]

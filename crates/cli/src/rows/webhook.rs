@@ -1,15 +1,17 @@
 //! Table rows of webhooks and deliveries.
 
-use ring_api::model::{Delivery, Webhook};
+use ring_api::model::{Delivery, Webhook, WebhookDetails};
 
 use crate::output::{Cell, Row};
-use crate::resolve::named;
+use crate::resolve::{Named, named};
 
-impl Row for Webhook {
+impl Row for WebhookDetails {
     const COLUMNS: &'static [(&'static str, bool)] = &[
         ("Id", false),
         ("Created", false),
         ("Url", false),
+        ("Format", false),
+        ("Namespaces", false),
         ("Events", false),
         ("Delivered", false),
         ("Pending", false),
@@ -18,20 +20,36 @@ impl Row for Webhook {
         ("Last delivered", true),
         ("Created by", true),
     ];
+    const OMIT_EMPTY: &'static [&'static str] = &["Format", "Namespaces"];
 
     fn cells(&self) -> Vec<Cell> {
+        let webhook = &self.webhook;
         vec![
-            Cell::id(self.id),
-            Cell::time(self.created_at),
-            Cell::keep_start(self.url.as_str()),
-            Cell::keep_start(self.events.join(",")),
-            self.delivered.to_string().into(),
-            self.pending.to_string().into(),
-            self.dead.to_string().into(),
-            self.dropped.to_string().into(),
-            Cell::time(self.delivered_at),
-            self.created_by.as_str().into(),
+            Cell::id(webhook.id),
+            Cell::time(webhook.created_at),
+            Cell::keep_start(webhook.url.as_str()),
+            self.format.as_deref().unwrap_or_default().into(),
+            Cell::keep_start(self.namespaces.join(",")),
+            Cell::keep_start(webhook.events.join(",")),
+            webhook.delivered.to_string().into(),
+            webhook.pending.to_string().into(),
+            webhook.dead.to_string().into(),
+            webhook.dropped.to_string().into(),
+            Cell::time(webhook.delivered_at),
+            webhook.created_by.as_str().into(),
         ]
+    }
+}
+
+impl Named for WebhookDetails {
+    const KIND: &'static str = Webhook::KIND;
+
+    fn id(&self) -> String {
+        self.webhook.id()
+    }
+
+    fn full_name(&self) -> String {
+        self.webhook.full_name()
     }
 }
 

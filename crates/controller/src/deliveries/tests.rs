@@ -102,8 +102,15 @@ fn cluster(webhooks: &[u128]) -> FakeCluster {
     }));
     for n in webhooks {
         let events: Vec<EventFilter> = vec!["deployment.scaled".parse().unwrap()];
-        let webhook =
-            NewWebhook { id: id(*n), url: String::new(), events, sealed: Vec::new(), key: KeyId(0), created_by: String::new() };
+        let webhook = NewWebhook {
+            id: id(*n),
+            url: String::new(),
+            events,
+            sealed: Vec::new(),
+            key: KeyId(0),
+            created_by: String::new(),
+            channel: ring_state::Channel::default(),
+        };
         assert_eq!(fake.apply(Command::Hook(HookCommand::Create(webhook))), Reply::Done);
     }
     fake.create(worker("web", 1));

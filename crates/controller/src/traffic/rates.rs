@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use ring_types::Span;
-use ring_types::ingress::{LATENCY_BUCKETS, RouteMetrics, RoutePeriod, RouteRates};
+use ring_types::ingress::{LATENCY_BUCKETS, RouteMetrics, RoutePeriod, RouteRates, latency_quantile_micros};
 
 /// The rates cover the periods that have ended in this time.
 const WINDOW: Duration = Duration::from_secs(30);
@@ -42,30 +42,11 @@ struct Hourly {
 
 impl Hourly {
     fn add(&mut self, counts: &RouteMetrics, factor: f64) {
-        // A request that no instance answered gets a status from 500. A TCP route has no responses.
-        let errors = counts.responses.get(4).copied().unwrap_or_default().max(counts.errors);
         self.requests += counts.requests as f64 * factor;
-        self.errors += errors as f64 * factor;
+        self.errors += counts.failed() as f64 * factor;
         for (sum, count) in self.latency.iter_mut().zip(&counts.latency) {
             *sum += *count as f64 * factor;
         }
-    }
-
-    /// Interpolates within a bucket, like `histogram_quantile` of Prometheus. The result is at most the last bound.
-    fn quantile_micros(&self, share: f64) -> Option<u64> {
-        let mut rank = self.latency.iter().sum::<f64>() * share;
-        if rank <= 0.0 {
-            return None;
-        }
-        let mut seconds = 0.0;
-        for (count, bound) in self.latency.iter().zip(LATENCY_BUCKETS) {
-            if rank <= *count {
-                seconds += (bound - seconds) * rank / count;
-                break;
-            }
-            (rank, seconds) = (rank - count, bound);
-        }
-        Some((seconds * 1e6).round() as u64)
     }
 }
 
@@ -83,8 +64,8 @@ pub(super) fn sum<'a>(nodes: impl Iterator<Item = &'a Periods>, now: Instant) ->
         route: route.to_owned(),
         requests_per_hour: hourly.requests.round() as u64,
         errors_per_hour: hourly.errors.round() as u64,
-        p50_micros: hourly.quantile_micros(0.5),
-        p99_micros: hourly.quantile_micros(0.99),
+        p50_micros: latency_quantile_micros(&hourly.latency, 0.5),
+        p99_micros: latency_quantile_micros(&hourly.latency, 0.99),
     });
     (Span(longest), rates.collect())
 }

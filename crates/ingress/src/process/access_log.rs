@@ -6,8 +6,8 @@ use std::os::unix::fs::MetadataExt;
 
 use ring_daemon::Directory;
 
-const NAME: &str = "access.log";
-const PREVIOUS: &str = "access.log.1";
+use crate::directory::{ACCESS_LOG as NAME, PREVIOUS_ACCESS_LOG as PREVIOUS};
+
 const MAX_BYTES: u64 = 100 * 1024 * 1024;
 
 pub(super) struct AccessLog(Directory);

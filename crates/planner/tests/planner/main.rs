@@ -39,6 +39,7 @@ mod parallel;
 mod placement;
 mod plans;
 mod previews;
+mod problems;
 mod properties;
 mod rebalances;
 mod recovery;

@@ -40,6 +40,8 @@ fn use_for_an_hour(world: &mut World, hour: u32) {
 fn row_counts(state: &State) -> BTreeMap<Table, usize> {
     let mut counts = BTreeMap::new();
     state.rows().for_each(|row| *counts.entry(row.key().table()).or_default() += 1);
+    // It keeps 14 days, which is longer than this test.
+    counts.remove(&Table::Timeline);
     counts
 }
 
@@ -64,4 +66,8 @@ fn no_table_and_no_index_grows() {
     for (state, count) in world.state.instance_counts() {
         assert_eq!(world.state.instances().filter(|instance| instance.state == state).count(), count);
     }
+
+    use_for_an_hour(&mut world, 80 + 15 * 24);
+    let oldest = world.state.timeline_since(ring_types::Timestamp(0)).map(|entry| entry.last_at).min().unwrap();
+    assert!(world.now.since(oldest) <= HOUR, "{oldest:?}");
 }

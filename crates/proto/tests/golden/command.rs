@@ -336,6 +336,7 @@ fn nodes() -> Vec<Command> {
         ring_state::BackupCommand::ResumeTarget { name: name("offsite") }.into(),
         Command::Image(crate::image::delete()),
         crate::trust::delete().into(),
+        crate::problem::command(),
         Command::SetNodeStatus { changes: changes.collect() },
         Command::UpdateNode(NodeUpdate {
             node: NODE,

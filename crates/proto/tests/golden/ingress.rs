@@ -103,6 +103,7 @@ pub(crate) fn rows() -> [(&'static str, Row); 8] {
         rate_limit: Some(RateLimit { requests: 100, per: Span(60_000), burst: Some(20) }),
         compress: true,
         response_headers: [("X-Frame-Options".to_owned(), "DENY".to_owned())].into(),
+        unavailable_page: None,
     };
     let instance_tls = Some(BackendTls { server_name: Some("shop.internal".into()), ca: Some("root".into()) });
     let with_rules = Arc::new(Specification { routes: vec![RouteDefinition { rules, instance_tls, ..base() }], ..spec::plain() });

@@ -17,6 +17,7 @@ mod network;
 mod object;
 mod pipelines;
 mod plain;
+mod problem;
 mod refusal;
 mod release;
 mod reply;

@@ -27,6 +27,7 @@ names! {
         RotateDataKey, Reseal, SettleDataKey, RotateCa, ConfirmCa, StepCa, Hook, BeginGeneration, Rebalance, RaiseLevel,
         PromoteDeployment, RerunFailed, RunSchedule, SuspendSchedule, ConfigureNetwork, SetNamespaceNetwork, Ingress, ScaleDeployment,
         StopDeployment, StartDeployment, LoseRuntime, Host, Plain, Release, Transfer, Backup, Image, Trust, SetJobRetention,
+        Problems,
     }
     hook(HookCommand) { Create, Delete, Test, Redeliver, Settle, NoteLeader }
     host(HostCommand) { Register, Replace, NoteCopy, DeleteEmptyVolume, NoteMark, AcceptCopy }
@@ -71,5 +72,5 @@ enums! {
     CanaryStep CaPhase CheckAction Condition DependencyCondition DeploymentStatus EventKind EventLevel Goal HookKind InstanceState JoinRole Kind MemberState
     NetworkMode NodeStatus OnNodeLoss Permission Protocol PullPolicy RefusalCode Role RolloutPhase RuntimeKind SecurityLevel StartFailure StopCause UnknownExit
     VolumeDriver VolumeKind Overlap RouteProtocol ReleaseStatus OnReleaseFailure BackupMode TransferPhase UploadChanges Phase Cause Obstacle
-    Interruption
+    Interruption ProblemKind SubjectKind TimelineKind WebhookFormat
 }

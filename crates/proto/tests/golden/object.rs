@@ -29,6 +29,7 @@ pub(crate) fn examples() -> Vec<Row> {
         crate::release::rows(),
         crate::transfer::rows(),
         vec![crate::image::row(), crate::trust::row()],
+        crate::problem::rows(),
     ]
     .concat()
 }

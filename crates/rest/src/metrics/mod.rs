@@ -8,6 +8,7 @@ mod deployments;
 mod ingress;
 mod nodes;
 mod pending;
+mod problems;
 mod prometheus;
 mod readings;
 mod refresh;
@@ -102,6 +103,7 @@ async fn collect<T: Send + 'static>(
         let _turn = turn;
         let readings = app.metrics().refresher.readings();
         cluster::write(&mut table, &app, &state);
+        problems::write(&mut table, &app, &state, &access);
         if access.nodes {
             nodes::write(&mut table, &state, &readings);
         }

@@ -54,6 +54,8 @@ metrics! {
     SchedulingLatency = "ring_scheduling_latency_seconds", Histogram, &[],
         "Time from the creation of a deployment to its first placement";
     InstanceStart = "ring_instance_start_seconds", Histogram, &[], "Time from the placement of an instance to its start";
+    Problem = "ring_problem", Gauge, &["kind", "severity", "namespace", "subject"],
+        "Problems of a subject, as in ring status; absent if there are none";
     // Deployments
     DeploymentInstances = "ring_deployment_instances", Gauge, DEPLOYMENT, "Running instances";
     DeploymentReadyReplicas = "ring_deployment_ready_replicas", Gauge, DEPLOYMENT, "Ready instances of a worker";

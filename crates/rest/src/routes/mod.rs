@@ -18,6 +18,7 @@ mod exec;
 mod feasibility;
 mod forward;
 mod health_checks;
+mod history;
 mod images;
 mod indexes;
 mod ingress;
@@ -34,6 +35,7 @@ mod network;
 mod nodes;
 mod one_off;
 mod overview;
+mod problems;
 mod rebalance;
 mod releases;
 mod removals;
@@ -51,6 +53,7 @@ mod sse;
 mod stop_start;
 mod stopping;
 mod stream_auth;
+mod timeline;
 mod tokens;
 mod trust_login;
 mod trust_rules;
@@ -85,6 +88,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         exec::routes(),
         forward::routes(),
         health_checks::routes(),
+        history::routes(),
         images::routes(),
         indexes::routes(),
         ingress::routes(),
@@ -98,6 +102,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         network::routes(),
         nodes::routes(),
         overview::routes(),
+        problems::routes(),
         rebalance::routes(),
         releases::routes(),
         resource_list::routes(),
@@ -109,6 +114,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         snapshot::routes(),
         volumes::data_routes(),
         stop_start::routes(),
+        timeline::routes(),
         tokens::routes(),
         trust_login::routes(),
         trust_rules::routes(),

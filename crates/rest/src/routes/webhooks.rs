@@ -3,11 +3,11 @@
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State as Shared};
 use ring_api::errors::ErrorCode;
-use ring_api::model::{self, CreateWebhook, DeliveryState, ObjectReply, Redelivered, RevisionReply};
+use ring_api::model::{self, DeliveryState, ObjectReply, Redelivered, RevisionReply, WebhookRequest};
 use ring_api::query;
 use ring_ca::{ids, webhook_secrets};
-use ring_state::{Command, HookCommand, NewWebhook, State, Webhook};
-use ring_types::{DeliveryId, EventFilter, Rule, Violation, WebhookId};
+use ring_state::{Channel, Command, HookCommand, NewWebhook, State, Webhook};
+use ring_types::{DeliveryId, EventFilter, HookKind, Name, Rule, Violation, WebhookFormat, WebhookId};
 use ring_webhooks::check_url;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
@@ -40,51 +40,62 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 }
 
 /// Lists the webhooks, without their secrets.
-#[utoipa::path(get, path = "/webhooks", tag = "webhooks", responses((status = 200, body = Vec<model::Webhook>)))]
-async fn list_webhooks(view: StateView) -> Json<Vec<model::Webhook>> {
+#[utoipa::path(get, path = "/webhooks", tag = "webhooks", responses((status = 200, body = Vec<model::WebhookDetails>)))]
+async fn list_webhooks(view: StateView) -> Json<Vec<model::WebhookDetails>> {
     let mut found: Vec<_> = view.state.webhooks().map(|webhook| view::webhook(&view.state, webhook)).collect();
-    found.sort_by_key(|webhook| (webhook.created_at, webhook.id));
+    found.sort_by_key(|webhook| (webhook.webhook.created_at, webhook.webhook.id));
     Json(found)
 }
 
 /// One webhook, without its secret.
 #[utoipa::path(get, path = "/webhooks/{id}", tag = "webhooks", params(("id" = String, Path)),
-    responses((status = 200, body = model::Webhook)))]
-async fn get_webhook(view: StateView, Id(id): Id<WebhookId>) -> Result<Json<model::Webhook>> {
+    responses((status = 200, body = model::WebhookDetails)))]
+async fn get_webhook(view: StateView, Id(id): Id<WebhookId>) -> Result<Json<model::WebhookDetails>> {
     Ok(Json(view::webhook(&view.state, find_webhook(&view.state, id)?)))
 }
 
 /// Creates a webhook. Without a secret in the request, a new one is generated. Only this reply contains it.
-#[utoipa::path(post, path = "/webhooks", tag = "webhooks", request_body = CreateWebhook,
-    responses((status = 200, body = model::Webhook), (status = 422, body = ring_api::problem::Problem)))]
+#[utoipa::path(post, path = "/webhooks", tag = "webhooks", request_body = WebhookRequest,
+    responses((status = 200, body = model::WebhookDetails), (status = 422, body = ring_api::problem::Problem)))]
 async fn create_webhook(
     Shared(app): Shared<App>,
     caller: Caller,
     request: RequestContext,
-    Body(body): Body<CreateWebhook>,
-) -> Result<Json<ObjectReply<model::Webhook>>> {
-    let (url, events) = validate(&app, &body)?;
+    Body(body): Body<WebhookRequest>,
+) -> Result<Json<ObjectReply<model::WebhookDetails>>> {
+    let state = app.store.read().await?;
+    let Checked { url, shown_url, events, channel } = validate(&app, &state, &body)?;
     let id = WebhookId(ids::derive(request.0, "webhook"));
-    let generated = body.secret.is_none().then(|| webhook_secrets::generate(&app.secret, request.0));
-    let secret = body.secret.as_ref().or(generated.as_ref()).map_or("", String::as_str);
+    let generated =
+        (body.secret.is_none() && channel.format.is_none()).then(|| webhook_secrets::generate(&app.secret, request.0));
+    let secret = body.secret.as_ref().or(generated.as_ref()).unwrap_or(&url);
     let build = |state: &State| {
         let (key, sealed) = webhook_secrets::seal(&app.secret, state, id, secret)?;
-        let (url, events, created_by) = (url.clone(), events.clone(), caller.name());
-        Ok(Command::Hook(HookCommand::Create(NewWebhook { id, url, events, sealed, key, created_by })))
+        let (url, events, channel, created_by) = (shown_url.clone(), events.clone(), channel.clone(), caller.name());
+        Ok(Command::Hook(HookCommand::Create(NewWebhook { id, url, events, channel, sealed, key, created_by })))
     };
-    let done = app.commit_sealed(&request, &app.store.read().await?, build).await?;
+    let done = app.commit_sealed(&request, &state, build).await?;
     let state = app.wait_applied(&done).await?;
-    let object = model::Webhook { secret: generated, ..view::webhook(&state, find_webhook(&state, id)?) };
+    let mut object = view::webhook(&state, find_webhook(&state, id)?);
+    object.webhook.secret = generated;
     Ok(Json(ObjectReply { object, revision: done.revision.0 }))
 }
 
-/// Validates the address, event filters and secret of a new webhook.
-fn validate(app: &App, body: &CreateWebhook) -> Result<(String, Vec<EventFilter>)> {
+struct Checked {
+    url: String,
+    /// The address of a chat or a monitor is its password, so only its origin is stored as text.
+    shown_url: String,
+    events: Vec<EventFilter>,
+    channel: Channel,
+}
+
+fn validate(app: &App, state: &State, body: &WebhookRequest) -> Result<Checked> {
     let mut violations = Vec::new();
-    let url = check_url(&body.url, app.webhooks.allow_local).map(|url| url.to_string());
+    let url = check_url(&body.url, app.webhooks.allow_local);
     if let Err(reason) = &url {
         violations.push(Violation::new("url", "webhook.url", Rule::Invalid, reason.clone()));
     }
+    let channel = check_channel(state, body, &mut violations);
     let mut events = Vec::new();
     for (i, text) in body.events.iter().enumerate() {
         match text.parse::<EventFilter>() {
@@ -96,15 +107,41 @@ fn validate(app: &App, body: &CreateWebhook) -> Result<(String, Vec<EventFilter>
         let message = format!("a secret must have 1 to {MAX_SECRET} bytes; without a secret, ring generates one");
         violations.push(Violation::new("secret", "webhook.secret", Rule::Length, message));
     }
-    if events.is_empty() {
-        events.push(EventFilter::All);
+    match channel.format {
+        _ if !events.is_empty() => {}
+        None => events.push(EventFilter::All),
+        Some(WebhookFormat::Heartbeat) => {}
+        Some(_) => events.push(EventFilter::Family(HookKind::ProblemOpened.family())),
     }
     events.sort_unstable();
     events.dedup();
-    match url {
-        Ok(url) if violations.is_empty() => Ok((url, events)),
-        _ => Err(ApiError::invalid(violations)),
+    let url = url.ok().filter(|_| violations.is_empty()).ok_or_else(|| ApiError::invalid(violations))?;
+    let shown_url = if channel.format.is_some() { url.origin().ascii_serialization() } else { url.to_string() };
+    Ok(Checked { url: url.into(), shown_url, events, channel })
+}
+
+fn check_channel(state: &State, body: &WebhookRequest, violations: &mut Vec<Violation>) -> Channel {
+    let mut reject =
+        |field: &str, rule, message: String| violations.push(Violation::new(field, &format!("webhook.{field}"), rule, message));
+    let format = body.format.as_deref().map(str::parse::<WebhookFormat>).transpose().unwrap_or_else(|reason| {
+        reject("format", Rule::Unknown, reason);
+        None
+    });
+    let mut channel = Channel { format: format.filter(|format| *format != WebhookFormat::Json), namespaces: Vec::new() };
+    if let Some(format) = channel.format.filter(|_| body.secret.is_some()) {
+        reject("secret", Rule::Ambiguous, format!("the format {format} has no signature: remove the secret"));
     }
+    if channel.format == Some(WebhookFormat::Heartbeat) && !(body.events.is_empty() && body.namespaces.is_empty()) {
+        reject("format", Rule::Ambiguous, "a heartbeat carries no events: remove the events and the namespaces".to_owned());
+    }
+    for text in &body.namespaces {
+        // A mistyped namespace would hide all its alerts.
+        match Name::new(text).ok().filter(|name| state.namespace(name).is_some()) {
+            Some(name) => channel.namespaces.push(name),
+            None => reject("namespaces", Rule::Unknown, format!("namespace '{text}' does not exist: see `ring namespace list`")),
+        }
+    }
+    channel
 }
 
 /// Deletes a webhook with its pending deliveries and dead letters.

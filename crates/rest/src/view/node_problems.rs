@@ -5,7 +5,8 @@ use ring_state::{Node, RuntimeOutage, State};
 use ring_types::network::firewall_commands;
 use ring_types::{NodeStatus, Span};
 
-const NETWORK_BLOCKED: &str = "network_blocked";
+pub(crate) const NETWORK_BLOCKED: &str = "network_blocked";
+pub(crate) const DISK_PRESSURE: &str = "disk_pressure";
 /// For this time after a node has returned, reports about its tunnels can still describe its absence.
 const SETTLING: Span = Span::seconds(20);
 
@@ -92,7 +93,7 @@ fn disk_pressure(node: &Node) -> Option<NodeProblem> {
     node.info.disk_pressure.then(|| {
         let message = "it gets only instances whose data is there";
         let next_step = format!("free space on the host; `ring node prune {} --all --dry-run` lists unused images", node.name);
-        NodeProblem::new("disk_pressure", "has a nearly full disk", message, next_step)
+        NodeProblem::new(DISK_PRESSURE, "has a nearly full disk", message, next_step)
     })
 }
 

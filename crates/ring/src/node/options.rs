@@ -60,6 +60,9 @@ pub(super) fn settings(settings: &NodeSettings) -> anyhow::Result<Settings> {
     if let Some(wait) = variable("RING_NEW_LEADER_WAIT") {
         found.controllers.waits.new_leader = wait.parse().context("RING_NEW_LEADER_WAIT")?;
     }
+    if let Some(minute) = variable("RING_ALERT_MINUTE") {
+        found.controllers.alerts.0 = minute.parse::<Span>().context("RING_ALERT_MINUTE")?.max(Span::seconds(1));
+    }
     if let Some(deadline) = variable("RING_ROLLOUT_DEADLINE") {
         found.rollout_deadline = span_or_seconds(&deadline).context("RING_ROLLOUT_DEADLINE")?;
     }

@@ -245,6 +245,7 @@ impl ControlNodeBuilder {
             secret: self.secret.clone(),
             security: self.settings.security.clone(),
             rollout_deadline: self.settings.rollout_deadline,
+            alerts: self.settings.controllers.alerts,
             webhooks: self.settings.webhooks.clone(),
             certificate_issuer: self.certificate_issuer(),
             heartbeats: components.heartbeats.clone(),
@@ -259,6 +260,7 @@ impl ControlNodeBuilder {
             foreign_reports: components.foreign_reports.clone(),
         });
         tasks.spawn(run_until_stopped(ring_rest::export_telemetry(app.clone()), components.stop.clone(), "the telemetry"));
+        tasks.spawn(run_until_stopped(ring_rest::watch_problems(app.clone()), components.stop.clone(), "the alerts"));
         let served = spawn_recorders(components, audit, uses, tasks);
         let server = HttpServer::new(listener, app.clone(), api_listener, &self.settings.api);
         let separate = dashboard::listen(&self.settings.api, api_listener, &components.member, &self.tls);

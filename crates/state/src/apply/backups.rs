@@ -3,15 +3,17 @@
 use std::sync::Arc;
 
 use ring_types::{
-    BackupLocation, BackupPolicy, BucketOptions, Feature, HookKind, Name, Retention, Timestamp, TransferPhase, VolumeId,
+    BackupLocation, BackupPolicy, BucketOptions, Feature, HookKind, Name, Retention, SubjectKind, TimelineKind, Timestamp,
+    TransferPhase, VolumeId,
 };
 
+use super::timeline::Happening;
 use super::webhook_events::WebhookEvent;
 use super::{CommandResult, Tx};
 use crate::refusal::{name_of, reason};
 use crate::{
-    AcceptedRetention, ApplyDeployment, BackupCommand, BackupRecord, BackupTarget, HookObject, RefusalReason, Reply, Row, RowKey,
-    State, Transfer, TransferWork, Volume, limits,
+    AcceptedRetention, ApplyDeployment, BackupCommand, BackupRecord, BackupTarget, EventLevel, HookObject, RefusalReason, Reply,
+    Row, RowKey, State, Subject, Transfer, TransferWork, Volume, limits,
 };
 
 impl State {
@@ -229,6 +231,14 @@ impl Tx<'_> {
             (HookObject::Cluster { id: meta.cluster }, status, message)
         };
         let kind = if status == "succeeded" { HookKind::BackupSucceeded } else { HookKind::BackupProblem };
+        if kind == HookKind::BackupProblem {
+            let subject = match &object {
+                HookObject::Volume { namespace, name, .. } => Subject::namespaced(SubjectKind::Volume, namespace, name),
+                _ => Subject::CLUSTER,
+            };
+            let text = format!("backup {status}: {message}");
+            self.record(Happening::new(subject, TimelineKind::Backup, EventLevel::Warning, text).repeatable());
+        }
         self.emit(WebhookEvent { after: Some(status.to_owned()), message, ..WebhookEvent::new(kind, object) });
     }
 }

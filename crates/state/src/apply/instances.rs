@@ -190,6 +190,7 @@ impl Tx<'_> {
             let cause = after.interruption.map(|cause| format!("; {}", cause.describe())).unwrap_or_default();
             let message = format!("{reason}{} on {node}{cause}", describe(&exit.outcome));
             self.event(after.deployment, level, kind, place(), message);
+            self.record_exit(after, &format!("{reason}{}{cause}", describe(&exit.outcome)));
         }
     }
 

@@ -53,6 +53,7 @@ impl Tx<'_> {
             return Err(reason!(NamespaceNotEmpty, namespace = name, counts = left.join(",")));
         }
         self.forget_homes_in(name);
+        self.forget_timeline_of(name);
         self.delete(RowKey::Namespace(name.clone()));
         Ok(Reply::Done)
     }

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use ring_types::{DeploymentStatus, HookKind, InstanceId, MemberId, NodeId, NodeStatus};
+use ring_types::{DeploymentStatus, HookKind, InstanceId, MemberId, NodeId, NodeStatus, Span, SubjectKind, TimelineKind};
 
 use super::Tx;
-use crate::{Deployment, HookObject, Instance, Node};
+use super::timeline::Happening;
+use crate::{Deployment, EventLevel, HookObject, Instance, Node, Subject, Webhook};
 
 /// An event without a number.
 pub(super) struct WebhookEvent {
@@ -29,7 +30,8 @@ impl WebhookEvent {
 impl Tx<'_> {
     /// Sends an event to all webhooks that subscribe to its kind.
     pub(super) fn emit(&mut self, event: WebhookEvent) {
-        let subscribers: Vec<_> = self.state.webhooks().filter(|webhook| webhook.subscribes_to(event.kind)).cloned().collect();
+        let wants = |webhook: &&Arc<Webhook>| webhook.subscribes_to(event.kind) && webhook.channel.covers(&event.object);
+        let subscribers: Vec<_> = self.state.webhooks().filter(wants).cloned().collect();
         if !subscribers.is_empty() && self.state.drill().is_none() {
             self.enqueue(&subscribers, event);
         }
@@ -52,6 +54,15 @@ impl Tx<'_> {
         // The user of a console has seen its result.
         if is_error(after.status) && !after.spec.is_attached() {
             self.emit(error);
+        }
+    }
+
+    /// Emits the error of a worker whose status shows none, as in a crash loop without a limit of restarts.
+    pub(super) fn emit_failing_worker(&mut self, worker: &Deployment, reason: &str, message: &str) {
+        if !is_error(worker.status) {
+            let (status, reason, message) = (Some(worker.status.to_string()), reason.to_owned(), message.to_owned());
+            let event = WebhookEvent::new(HookKind::Error, object(worker));
+            self.emit(WebhookEvent { before: status.clone(), after: status, reason, message, ..event });
         }
     }
 
@@ -99,9 +110,10 @@ impl Tx<'_> {
 
     /// Emits a status change of a node. None stands for a node that did not exist before or no longer exists.
     pub(super) fn emit_node_status(&mut self, node: &Node, before: Option<NodeStatus>, after: Option<NodeStatus>) {
-        if self.state.webhooks.is_empty() || before == after {
+        if before == after {
             return;
         }
+        self.record_node_status(node, before, after);
         let reason = match (before, after) {
             (None, _) => "joined",
             (_, None) => "removed",
@@ -116,11 +128,28 @@ impl Tx<'_> {
         });
     }
 
+    fn record_node_status(&mut self, node: &Node, before: Option<NodeStatus>, after: Option<NodeStatus>) {
+        let absence = Span::seconds(self.at.since(node.status_since).0 / 1000);
+        let (level, message) = match (before, after) {
+            (None, _) => return,
+            (_, None) => (EventLevel::Info, "removed".to_owned()),
+            (Some(NodeStatus::Joining), Some(NodeStatus::Ready)) => (EventLevel::Info, "joined".to_owned()),
+            (Some(before), Some(NodeStatus::Ready)) => (EventLevel::Info, format!("ready again, after {absence} as {before}")),
+            (_, Some(NodeStatus::Lost)) => (EventLevel::Error, "lost".to_owned()),
+            (_, Some(status)) => (EventLevel::Warning, status.to_string()),
+        };
+        self.record(Happening::new(Subject::global(SubjectKind::Node, &node.name), TimelineKind::Cluster, level, message));
+    }
+
     /// Emits a change of the leader.
     pub(super) fn emit_leader(&mut self, before: Option<MemberId>, after: MemberId) {
         let Some(id) = self.state.meta().map(|meta| meta.cluster) else { return };
         let name = |id: MemberId| self.state.member(id).map_or_else(|| id.to_string(), |member| member.name.to_string());
         let (before, after) = (before.map(name), Some(name(after)));
+        if let Some((before, after)) = before.as_ref().zip(after.as_ref()) {
+            let message = format!("{after} leads in place of {before}");
+            self.record(Happening::new(Subject::CLUSTER, TimelineKind::Cluster, EventLevel::Info, message));
+        }
         self.emit(WebhookEvent { before, after, ..WebhookEvent::new(HookKind::LeaderChanged, HookObject::Cluster { id }) });
     }
 

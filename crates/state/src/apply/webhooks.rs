@@ -32,11 +32,12 @@ impl Tx<'_> {
             return Err(reason!(TooManyWebhooks, limit = limits::WEBHOOKS));
         }
         self.check_key(request.key)?;
-        let NewWebhook { id, url, events, sealed, key, created_by } = request.clone();
+        let NewWebhook { id, url, events, channel, sealed, key, created_by } = request.clone();
         let webhook = Webhook {
             id,
             url,
             events,
+            channel,
             sealed,
             key,
             created_by,

@@ -110,7 +110,15 @@ fn enrol_node() -> Command {
 fn create_webhook() -> HookCommand {
     let events = Vec::new();
     let url = "https://hooks.example/secret".to_owned();
-    HookCommand::Create(NewWebhook { id: WebhookId(ID), url, events, sealed: vec![], key: KeyId(0), created_by: String::new() })
+    HookCommand::Create(NewWebhook {
+        id: WebhookId(ID),
+        url,
+        events,
+        sealed: vec![],
+        key: KeyId(0),
+        created_by: String::new(),
+        channel: crate::Channel::default(),
+    })
 }
 
 fn deployments_and_objects() -> Vec<Case> {
@@ -274,6 +282,7 @@ fn keys_and_webhooks() -> Vec<Case> {
             "certificate a.test",
         ),
         (Command::Hook(create_webhook()), 1, Unchanged, Anytime, hook),
+        (Command::Problems(crate::ProblemCommand::Change { changes: Vec::new() }), 6, Unchanged, BeforeChange, ""),
         (Command::Hook(HookCommand::Delete { webhook }), 1, Unchanged, Anytime, hook),
         (Command::Hook(HookCommand::Test { webhook }), 1, Unchanged, Anytime, hook),
         (Command::Hook(HookCommand::Redeliver { webhook, number: None }), 1, Unchanged, Anytime, hook),
@@ -334,7 +343,7 @@ variants! {
         CreateToken, RevokeTokens, RotateToken, NoteTokenUse, CreateJoinToken, RevokeJoinToken, EnrolNode, EnrolMember,
         UpdateMember, ActivateMember, RemoveMember, RegisterNode, SetNodeStatus, UpdateNode, Rebalance, RaiseLevel, RemoveNode,
         Claim, Report, Audited, RecordAudit, RotateDataKey, Reseal, SettleDataKey, RotateCa, ConfirmCa, StepCa, BeginGeneration,
-        Hook, Release, Plan, SetJobRetention,
+        Hook, Release, Plan, SetJobRetention, Problems,
     }
 }
 

@@ -20,7 +20,8 @@ impl RouteIndex {
     /// of `options`. The logins are still empty, because the state cannot read secrets.
     pub(super) fn served_rules(&self, key: &RouteKey, options: &RouteRules) -> ServedRules {
         let (rate_limit, compress, response_headers) = (options.rate_limit, options.compress, options.response_headers.clone());
-        let mut rules = ServedRules { rate_limit, compress, response_headers, ..ServedRules::default() };
+        let unavailable_page = options.unavailable_page.clone();
+        let mut rules = ServedRules { rate_limit, compress, response_headers, unavailable_page, ..ServedRules::default() };
         for one in self.guards(key) {
             let RouteRules { allow, basic_auth, .. } = &one.route.rules;
             if !allow.is_empty() && rules.allow.iter().all(|list| list.networks != *allow) {

@@ -396,4 +396,7 @@ reasons! {
         "the cluster has {limit} trust rules, which is the limit; remove some with `ring trust delete`";
     1304 TooManyTrustTokens { rule, limit } LimitReached
         "trust rule '{rule}' has {limit} valid tokens, which is the limit; try again later, or give the rule a shorter --ttl";
+
+    1400 TooManySilences { limit } LimitReached
+        "the cluster has {limit} silences, which is the limit; end some with `ring silence TARGET --end`";
 }

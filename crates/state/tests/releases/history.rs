@@ -184,6 +184,7 @@ fn subscribe(filter: &str) -> Command {
         sealed: Vec::new(),
         key: KeyId(0),
         created_by: String::new(),
+        channel: ring_state::Channel::default(),
     }))
 }
 

@@ -58,7 +58,12 @@ impl RouteDefinition {
 
     /// The features that control nodes and ingress nodes need for this route, in addition to [`Feature::Routes`].
     pub fn features(&self) -> impl Iterator<Item = Feature> + use<> {
-        Feature::used([(!self.rules.is_empty(), Feature::RouteRules), (self.instance_tls.is_some(), Feature::InstanceTls)])
+        let has_page = self.rules.unavailable_page.is_some();
+        Feature::used([
+            (self.rules.names().count() > usize::from(has_page), Feature::RouteRules),
+            (self.instance_tls.is_some(), Feature::InstanceTls),
+            (has_page, Feature::UnavailablePage),
+        ])
     }
 
     /// The secrets without which the route forwards no request, each with its field. The certificate is not among them.

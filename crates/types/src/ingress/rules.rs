@@ -21,9 +21,14 @@ pub struct RouteRules {
     pub compress: bool,
     /// Replaces fields of responses. An empty value removes the field.
     pub response_headers: BTreeMap<String, String>,
+    /// The HTML for status 503 while the route has no ready instance.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unavailable_page: Option<String>,
 }
 
 impl RouteRules {
+    /// The highest size of `unavailable_page`.
+    pub const MAX_PAGE_BYTES: usize = 32 << 10;
     /// The highest number of networks in `allow`.
     pub const MAX_NETWORKS: usize = 1000;
     /// The highest number of fields in `response_headers`.
@@ -31,13 +36,14 @@ impl RouteRules {
 
     /// The names of the manifest fields that have a value, in the order in which the ingress applies them.
     pub fn names(&self) -> impl Iterator<Item = &'static str> + use<> {
-        let Self { allow, basic_auth, rate_limit, compress, response_headers } = self;
+        let Self { allow, basic_auth, rate_limit, compress, response_headers, unavailable_page } = self;
         let all = [
             (!allow.is_empty(), "allow"),
             (rate_limit.is_some(), "rate_limit"),
             (basic_auth.is_some(), "basic_auth"),
             (*compress, "compress"),
             (!response_headers.is_empty(), "response_headers"),
+            (unavailable_page.is_some(), "unavailable_page"),
         ];
         all.into_iter().filter_map(|(is_set, name)| is_set.then_some(name))
     }
@@ -75,6 +81,8 @@ pub struct ServedRules {
     pub rate_limit: Option<RateLimit>,
     pub compress: bool,
     pub response_headers: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unavailable_page: Option<String>,
 }
 
 /// The value of [`RouteRules::allow`] in one version.

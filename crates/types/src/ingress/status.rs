@@ -7,6 +7,23 @@ use serde::{Deserialize, Serialize};
 /// The upper bounds of the latency histogram, in seconds.
 pub const LATENCY_BUCKETS: [f64; 12] = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
 
+/// Interpolates within a bucket, like `histogram_quantile` of Prometheus. The result is at most the last bound.
+pub fn latency_quantile_micros(buckets: &[f64], share: f64) -> Option<u64> {
+    let mut rank = buckets.iter().sum::<f64>() * share;
+    if rank <= 0.0 {
+        return None;
+    }
+    let mut seconds = 0.0;
+    for (count, bound) in buckets.iter().zip(LATENCY_BUCKETS) {
+        if rank <= *count {
+            seconds += (bound - seconds) * rank / count;
+            break;
+        }
+        (rank, seconds) = (rank - count, bound);
+    }
+    Some((seconds * 1e6).round() as u64)
+}
+
 /// The counters of one route since the start of the process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -25,6 +42,13 @@ pub struct RouteMetrics {
     pub latency: Vec<u64>,
     /// The sum of these times.
     pub latency_micros: u64,
+}
+
+impl RouteMetrics {
+    /// A request that no instance answered gets a status from 500. A TCP route has no responses.
+    pub fn failed(&self) -> u64 {
+        self.responses.get(4).copied().unwrap_or_default().max(self.errors)
+    }
 }
 
 /// The status of the ingress process of one node.

@@ -46,6 +46,10 @@ pub struct RouteRates {
 }
 
 impl RouteRates {
+    pub fn is_tcp(&self) -> bool {
+        self.route.strip_prefix("tcp:").is_some_and(|port| port.parse::<u16>().is_ok())
+    }
+
     pub fn requests_per_second(&self) -> f64 {
         self.requests_per_hour as f64 / 3600.0
     }

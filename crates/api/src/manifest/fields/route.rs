@@ -40,6 +40,7 @@ pub(crate) struct RouteFields {
     rate_limit: Option<RateLimit>,
     compress: bool,
     response_headers: BTreeMap<String, String>,
+    unavailable_page: Option<String>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -51,12 +52,12 @@ struct WrittenProtocol {
 table! {
     ROUTE: RouteFields = RouteFields {
         host, path, port, protocol, listen, tls, certificate, https_redirect, redirect, strip_path, proxy_protocol, timeout,
-        instance_tls, allow, basic_auth, rate_limit, compress, response_headers,
+        instance_tls, allow, basic_auth, rate_limit, compress, response_headers, unavailable_page,
     },
     "Route",
     "[Publishes a port](../how-to/publish-a-service.md) on all ingress nodes. With protocol `tcp`, only `port`, `listen`, \
-     `proxy_protocol` and `allow` apply. A redirect has no `port`, `protocol`, `instance_tls`, `strip_path`, `timeout` and \
-     `compress`.";
+     `proxy_protocol` and `allow` apply. A redirect has no `port`, `protocol`, `instance_tls`, `strip_path`, `timeout`, \
+     `compress` and `unavailable_page`.";
     "host": TEXT.such_as(&["shop.example.com", "*.example.com"]), "required, except for `tcp`",
         "DNS name. Upper case, a final dot and international names are valid. A wildcard matches one part, and needs \
          a [DNS zone](../how-to/certificates.md#wildcards-and-private-hosts), `certificate` or `tls: false`.", host;
@@ -86,6 +87,8 @@ table! {
     "response_headers": map("header", &[TEXT]).at_most(RouteRules::MAX_HEADERS), "none",
         "Replaces these headers in each response. An empty text removes the header.",
         response_headers, read read_headers, since RouteRules;
+    "unavailable_page": TEXT.such_as(&["<h1>Back soon</h1>"]), "a line of text",
+        "HTML for status 503 while the route has no ready instance. At most 32 KiB.", unavailable_page, since UnavailablePage;
 }
 
 fn has_instance_tls(route: &Json) -> bool {
@@ -95,7 +98,7 @@ fn has_instance_tls(route: &Json) -> bool {
 impl ToJson for RouteDefinition {
     fn to_json(&self) -> Json {
         let released = RouteSpec::from(&self.clone().into());
-        let RouteRules { allow, basic_auth, rate_limit, compress, response_headers } = self.rules.clone();
+        let RouteRules { allow, basic_auth, rate_limit, compress, response_headers, unavailable_page } = self.rules.clone();
         let protocol = WrittenProtocol { base: self.protocol, with_tls: self.instance_tls.is_some() };
         let fields = RouteFields {
             host: released.host,
@@ -116,6 +119,7 @@ impl ToJson for RouteDefinition {
             rate_limit,
             compress,
             response_headers,
+            unavailable_page,
         };
         fields.to_json()
     }
@@ -155,7 +159,7 @@ impl FromNode for RouteDefinition {
         let default = Self::default();
         let protocol = written.protocol.unwrap_or_default();
         let plain = protocol.base == RouteProtocol::Tcp || written.tls == Some(false);
-        let RouteFields { allow, basic_auth, rate_limit, compress, response_headers, .. } = written;
+        let RouteFields { allow, basic_auth, rate_limit, compress, response_headers, unavailable_page, .. } = written;
         Some(Self {
             host: normal_host(&ascii_host(written.host.unwrap_or_default())),
             path: normal_path(written.path.as_deref().unwrap_or("/")),
@@ -168,7 +172,7 @@ impl FromNode for RouteDefinition {
             strip_path: written.strip_path.unwrap_or_default(),
             proxy_protocol: written.proxy_protocol.unwrap_or_default(),
             timeout: written.timeout.unwrap_or(default.timeout),
-            rules: RouteRules { allow, basic_auth, rate_limit, compress, response_headers },
+            rules: RouteRules { allow, basic_auth, rate_limit, compress, response_headers, unavailable_page },
             instance_tls: protocol.with_tls.then(|| written.instance_tls.unwrap_or_default()),
         })
     }
@@ -188,13 +192,17 @@ fn reject_unused(reader: &mut Reader, fields: &Fields<'_>, written: &RouteFields
     let protocol = written.protocol.unwrap_or_default();
     if protocol.base == RouteProtocol::Tcp {
         let names = ["host", "path", "tls", "certificate", "https_redirect", "redirect", "strip_path", "timeout"];
-        let later = ["instance_tls", "basic_auth", "rate_limit", "compress", "response_headers"];
+        let later = ["instance_tls", "basic_auth", "rate_limit", "compress", "response_headers", "unavailable_page"];
         reject(&[&names[..], &later].concat(), "a TCP route, which forwards unchanged bytes", "use protocol http");
         return;
     }
     reject(&["listen", "proxy_protocol"], "an HTTP route", "use protocol tcp");
     if written.redirect.is_some() {
-        reject(&["port", "protocol", "instance_tls", "strip_path", "timeout", "compress"], "a redirect", "remove redirect");
+        reject(
+            &["port", "protocol", "instance_tls", "strip_path", "timeout", "compress", "unavailable_page"],
+            "a redirect",
+            "remove redirect",
+        );
     } else if !protocol.with_tls {
         reject(&["instance_tls"], "instances without TLS", "use protocol https or grpcs");
     }

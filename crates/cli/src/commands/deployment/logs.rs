@@ -1,6 +1,7 @@
 //! `ring deployment logs`: the output of the instances of deployments.
 
 mod printer;
+mod requests;
 mod search;
 
 use std::collections::BTreeMap;
@@ -8,8 +9,8 @@ use std::collections::BTreeMap;
 use clap::Args;
 use ring_api::client::Client;
 use ring_api::model::{Deployment, LogGap, LogItem, LogLine};
-use ring_api::query::{LogQuery, LogSearchQuery};
-use ring_types::{DeploymentId, InstanceId, InstanceState, Kind, Timestamp};
+use ring_api::query::{LogQuery, LogSearchQuery, StatusRange};
+use ring_types::{DeploymentId, InstanceId, InstanceState, Kind, Span, Timestamp};
 
 use super::indexes::check_parallel;
 use super::line_prefix::LinePrefix;
@@ -21,7 +22,7 @@ use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::output::{Reply, is_stdout_terminal, print_warning, stdout_info};
 use crate::resolve::Named;
-use crate::time::{format_time, parse_since};
+use crate::time::{format_time, parse_duration, parse_since};
 use printer::Printer;
 use search::Targets;
 
@@ -68,6 +69,15 @@ pub(crate) struct Logs {
     /// Delete the archived output instead of printing it; the output of existing instances stays
     #[arg(long, conflicts_with_all = ["follow", "tail", "since", "until", "grep", "timestamps", "container", "index", "raw"])]
     delete: bool,
+    /// Print the requests of the routes from all ingress nodes; --tail counts all together, and --raw prints JSON
+    #[arg(long, conflicts_with_all = ["follow", "all", "grep", "container", "index", "delete"])]
+    requests: bool,
+    /// Only requests that took at least this time
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "requests")]
+    slower: Option<Span>,
+    /// Only requests with this status, such as 502 or 5xx
+    #[arg(long, requires = "requests")]
+    status: Option<StatusRange>,
 }
 
 impl Logs {
@@ -78,6 +88,11 @@ impl Logs {
 
 pub(crate) async fn run(client: &Client, args: Logs) -> Result<Reply, CliError> {
     let namespace = args.scope.as_deref();
+    if args.requests {
+        let mut query = crate::commands::past::period(args.since, args.until)?;
+        (query.slower, query.status, query.limit) = (args.slower, args.status, args.tail);
+        return requests::run(client, (namespace, &args.deployments), query, args.raw).await;
+    }
     if args.delete {
         return Targets::for_deletion(client, namespace, &args.deployments).await?.delete(client).await;
     }

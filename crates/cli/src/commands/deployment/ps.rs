@@ -90,6 +90,7 @@ impl InstancesView {
                 rows.push(InstanceRow { deployment, instance: None });
             }
         }
+        rows.sort_by_key(|row| (&row.deployment.namespace, &row.deployment.name));
         rows
     }
 }

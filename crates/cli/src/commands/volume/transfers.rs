@@ -43,8 +43,19 @@ pub(super) async fn cancel(client: &Client, args: VolumeArg) -> Result<Reply, Cl
         return Err(CliError::failed(format!("volume {namespace}/{name} has no running transfer"), HINT));
     };
     let title = format!("{} of {}", running.kind, transfer_subject(&running));
-    if client.cancel_transfer(running.id).await?.phase == TransferPhase::Succeeded {
+    let ended = client.cancel_transfer(running.id).await?;
+    if ended.phase == TransferPhase::Succeeded {
         return Err(CliError::failed(format!("the {title} has already succeeded"), HINT));
     }
-    Ok(Reply::line(format!("{title} cancelled")))
+    let list = format!("see: ring backup list {namespace}/{name}");
+    let reply = Reply::line(format!("{title} cancelled"));
+    Ok(match (ended.kind, ended.backup) {
+        (ring_types::TransferKind::Backup, Some(_)) => {
+            reply.warn([format!("the backup was already stored, and its retention may have deleted older ones; {list}")])
+        }
+        (ring_types::TransferKind::Backup, None) => {
+            reply.note("it deletes no older backup; if its copy was complete, that copy stays")
+        }
+        _ => reply,
+    })
 }

@@ -40,6 +40,10 @@ pub(super) fn mistakes(route: &RouteDefinition) -> Vec<Mistake> {
         let message = "browsers would send the password without TLS: remove https_redirect";
         found.push(("basic_auth", Rule::Mismatch, message.to_owned()));
     }
+    if let Some(size) = route.rules.unavailable_page.as_ref().map(String::len).filter(|size| *size > RouteRules::MAX_PAGE_BYTES) {
+        let message = format!("the page has {size} bytes: write at most 32 KiB, and load pictures from another host");
+        found.push(("unavailable_page", Rule::Length, message));
+    }
     found.extend(route.rules.rate_limit.iter().flat_map(rate_limit));
     found.extend(headers(&route.rules));
     found.extend(server_name(route));

@@ -3,13 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, EnvValue, HookKind, KeyId, Name, OnReleaseFailure, ReleaseStatus, Span, Specification};
+use ring_types::{
+    DeploymentId, EnvValue, HookKind, KeyId, Name, OnReleaseFailure, ReleaseStatus, Span, Specification, SubjectKind,
+    TimelineKind,
+};
 
+use crate::apply::timeline::Happening;
 use crate::apply::webhook_events::WebhookEvent;
 use crate::apply::{EventSubject, Tx};
 use crate::{
     Config, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, HistoryKey, HookObject, PinnedConfigs,
-    PinnedSecrets, Release, ReleaseOutcome, Row, RowKey, State, limits,
+    PinnedSecrets, Release, ReleaseOutcome, Row, RowKey, State, Subject, limits,
 };
 
 /// Assumed bytes of the small fields of a specification, and of each entry in one of its lists.
@@ -88,6 +92,13 @@ impl Tx<'_> {
                 self.event(id, level, EventKind::StatusChanged, EventSubject::NONE, message.clone());
             }
         }
+        let author = if release.is_progressing() && !release.author.is_empty() {
+            format!(" by {}", release.author)
+        } else {
+            String::new()
+        };
+        let subject = Subject::namespaced(SubjectKind::Release, &namespace, &name);
+        self.record(Happening::new(subject, TimelineKind::Release, level, format!("release {number} {text}{author}")));
         let before = self.state.release(&namespace, &name, number).map_or(ReleaseStatus::Progressing, |stored| stored.status);
         self.emit(WebhookEvent {
             before: release.ended_at.map(|_| before.to_string()),

@@ -1,0 +1,74 @@
+//! `ring status`: the problems and the health of the cluster, or the state of one deployment.
+
+use clap::Args;
+use ring_api::client::Client;
+use ring_api::model::{DeploymentDetails, OpenProblem};
+
+use super::deployment::{inspect, lookup};
+use super::namespaced::NamespaceArg;
+use super::{cluster, past};
+use crate::completion::{NamesOf, names};
+use crate::error::CliError;
+use crate::format::{Format, OutputArgs};
+use crate::output::{ListView, Reply, TerminalInfo, View};
+use crate::resolve::Named;
+use crate::rows::{InstanceRow, deployment_summary, problem_list};
+
+#[derive(Debug, Args)]
+pub(crate) struct StatusArgs {
+    /// Name of a deployment, NAMESPACE/NAME, its id, or a unique prefix of the id [default: the whole cluster]
+    #[arg(value_name = "NAME", add = names(NamesOf::Deployments))]
+    deployment: Option<String>,
+    #[command(flatten)]
+    scope: NamespaceArg,
+    /// Exit with 1 if the cluster has a critical problem or no quorum; -n omits the problems of other namespaces
+    #[arg(long, conflicts_with = "deployment")]
+    check: bool,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+pub(crate) async fn run(client: &Client, args: StatusArgs) -> Result<Reply, CliError> {
+    let (namespace, format) = (args.scope.as_deref(), args.output.format);
+    let Some(name) = &args.deployment else {
+        let warnings = past::namespace_warnings(client, namespace).await;
+        if args.check
+            && let Some(unknown) = warnings.first()
+        {
+            return Err(CliError::failed(unknown, "see: ring namespace list"));
+        }
+        return Ok(cluster::status(client, format, namespace, args.check).await?.warn(warnings));
+    };
+    let details = lookup::find_details(client, namespace, name).await?;
+    if format != Format::Table {
+        return inspect::show(client, details, format).await;
+    }
+    let deployment = &details.deployment;
+    // An older control node has no list, and the deployment has its own message.
+    let mut problems = client.problems(Some(&deployment.namespace)).await.unwrap_or_default();
+    problems.retain(|one| one.subject.title == deployment.full_name());
+    let (canary, warning) = inspect::canary(client, &details).await;
+    Ok(Reply::view(ShortView { details, canary, problems }, format).warn(warning))
+}
+
+struct ShortView {
+    details: DeploymentDetails,
+    canary: Option<ring_api::model::Canary>,
+    problems: Vec<OpenProblem>,
+}
+
+impl View for ShortView {
+    fn render(&self, format: Format, terminal: TerminalInfo) -> Result<String, CliError> {
+        let deployment = &self.details.deployment;
+        let mut parts = vec![deployment_summary(&self.details, self.canary.as_ref())];
+        if !self.problems.is_empty() {
+            parts.push(problem_list(&self.problems));
+        }
+        let rows: Vec<_> = deployment.instances.iter().rev().map(|one| InstanceRow { deployment, instance: Some(one) }).collect();
+        if !rows.is_empty() {
+            parts.push(ListView(rows).render(format, terminal)?);
+        }
+        parts.push(format!("all fields: ring deployment inspect {}", deployment.full_name()));
+        Ok(parts.join("\n\n"))
+    }
+}

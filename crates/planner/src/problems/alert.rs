@@ -1,0 +1,59 @@
+//! The texts of alerts.
+
+use ring_state::{Phase, Problem, State, Subject, Symptom};
+use ring_types::{Name, ProblemKind, ReleaseStatus, Span, SubjectKind, Timestamp};
+
+use super::release_before;
+
+pub(super) fn opened(state: &State, symptom: &Symptom, since: Timestamp) -> String {
+    let Symptom { kind, subject, summary, cause, next_step, .. } = symptom;
+    let label = if kind.is_critical() { "DOWN" } else { "WARN" };
+    let head = format!("{label} {subject} {summary}, since {}", since.whole_seconds());
+    // A line break in a cause could imitate a second alert.
+    let cause = (!cause.is_empty() && !symptom.quotes_output).then(|| cause.split_whitespace().collect::<Vec<_>>().join(" "));
+    let release = release_before(state, subject, since).map(|release| {
+        format!("release {} of '{}' started {} earlier", release.number, release.name, rounded(since.since(release.created_at)))
+    });
+    let lines = [Some(head), cause.map(|cause| format!("cause: {cause}")), release, Some(format!("next: {next_step}"))];
+    lines.into_iter().flatten().collect::<Vec<_>>().join("\n")
+}
+
+/// Says OK only if the subject works. Empty for a failure that has only become old.
+pub(super) fn resolved(state: &State, problem: &Problem, ended_at: Timestamp) -> String {
+    let Symptom { kind, subject, summary, .. } = &problem.symptom;
+    let lasted = rounded(ended_at.since(problem.since));
+    let names = subject.namespace.as_ref().zip(Name::new(&subject.name).ok());
+    let is_repaired = match (kind, &names) {
+        (ProblemKind::ReleaseFailed, Some((namespace, name))) => state
+            .newest_release(namespace, name)
+            .is_some_and(|newest| newest.status == ReleaseStatus::Succeeded && !newest.author.is_empty()),
+        (ProblemKind::UpdateFailed, Some((namespace, name))) => state
+            .deployment_named(namespace, name)
+            .is_some_and(|current| current.is_in_phase(Phase::Done) && current.created_at > problem.since),
+        _ => true,
+    };
+    if !is_repaired {
+        String::new()
+    } else if is_gone(state, subject, names.as_ref()) {
+        format!("ENDED {subject} was stopped or removed after {lasted}; the problem was: {summary}")
+    } else {
+        format!("OK {subject} has recovered after {lasted}; the problem was: {summary}")
+    }
+}
+
+fn is_gone(state: &State, subject: &Subject, names: Option<&(&Name, Name)>) -> bool {
+    match (subject.kind, names) {
+        (SubjectKind::Deployment, Some((namespace, name))) => {
+            state.deployment_named(namespace, name).is_none_or(|one| one.stopped || one.deleting || one.desired_replicas() == 0)
+        }
+        (SubjectKind::Volume, Some((namespace, name))) => state.volume_named(namespace, name).is_none(),
+        (SubjectKind::Route, _) => !state.route_list().iter().any(|route| route.name == subject.name && route.ready > 0),
+        (SubjectKind::Node, _) => state.nodes().all(|node| node.name.as_str() != subject.name),
+        _ => false,
+    }
+}
+
+fn rounded(span: Span) -> Span {
+    let unit = [3_600_000, 60_000].into_iter().find(|unit| span.0 >= 3 * unit).unwrap_or(1000);
+    Span(span.0 / unit * unit)
+}

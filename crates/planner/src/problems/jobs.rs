@@ -1,0 +1,49 @@
+//! The symptoms of jobs and schedules.
+
+use ring_state::{Cause, Deployment, Phase, State, Subject, Symptom};
+use ring_types::{DeploymentStatus, ExitStatus, ProblemKind, Timestamp};
+
+use super::FAILURE_AGE;
+
+pub(super) fn symptom(state: &State, job: &Deployment, now: Timestamp) -> Option<Symptom> {
+    if job.schedule.is_some() {
+        return of_schedule(state, job);
+    }
+    // The user of a console has seen its result.
+    if job.run.is_some() || job.spec.is_attached() || !is_faulty(job) {
+        return None;
+    }
+    let is_current = !job.is_finished_job() || now < job.updated_at + FAILURE_AGE;
+    is_current.then(|| describe(ProblemKind::JobFailed, job, ""))
+}
+
+/// A failed run counts until a later one has ended. A run that a user or its successor has stopped says nothing.
+fn of_schedule(state: &State, schedule: &Deployment) -> Option<Symptom> {
+    if schedule.verdict().is_some_and(|verdict| verdict.cause == Some(Cause::InvalidSchedule)) {
+        return Some(describe(ProblemKind::RunFailed, schedule, ""));
+    }
+    let runs = state.runs_of(&schedule.spec.namespace, &schedule.spec.name).rev();
+    let mut telling = runs.filter(|run| !run.stopped && !run.deleting && !run.is_replaced_run());
+    let last = telling.find(|run| run.is_finished_job() || is_faulty(run)).filter(|run| is_faulty(run))?;
+    Some(describe(ProblemKind::RunFailed, last, "has a run that "))
+}
+
+fn is_faulty(job: &Deployment) -> bool {
+    (job.is_finished_job() && job.status != DeploymentStatus::Completed)
+        || job.is_in_phase(Phase::NeedsUser)
+        || job.verdict().is_some_and(|verdict| verdict.cause == Some(Cause::StartFailed))
+}
+
+fn describe(kind: ProblemKind, job: &Deployment, prefix: &str) -> Symptom {
+    let name = format!("{}/{}", job.spec.namespace, job.spec.name);
+    let (summary, cause) = match job.exit.as_ref().and_then(ExitStatus::code) {
+        _ if !job.is_finished_job() => ("cannot start".to_owned(), job.message.as_str()),
+        Some(code) if code != 0 && job.reason == "exit_code" && job.spec.parallel.is_none() => {
+            (format!("failed with exit code {code}"), "")
+        }
+        _ => ("failed".to_owned(), job.message.as_str()),
+    };
+    let has_output = job.exit.as_ref().is_some_and(|exit| exit.started_at.is_some());
+    let next = if has_output { format!("ring logs {name} --tail 50") } else { format!("ring status {name}") };
+    Symptom { since: Some(job.updated_at), ..Symptom::new(kind, Subject::of(job), format!("{prefix}{summary}"), cause, next) }
+}

@@ -1,0 +1,145 @@
+//! Finds routes with failing or slow requests in the counts of the ingress nodes.
+
+use std::collections::BTreeMap;
+
+use ring_state::{ListedRoute, State, Subject, Symptom};
+use ring_types::ingress::{ClusterTraffic, RouteRates};
+use ring_types::{Name, ProblemKind, Span, SubjectKind, Timestamp};
+
+use super::Pace;
+
+const MIN_ERROR_PERCENT: u64 = 5;
+const MIN_ERRORS: f64 = 10.0;
+const SLOW_MICROS: u64 = 2_500_000;
+/// The ingress nodes report their counts with this delay.
+const REPORT_DELAY: Span = Span::seconds(10);
+
+/// The time in which a route has had too many errors.
+#[derive(Debug)]
+struct Streak {
+    since: Timestamp,
+    last_error: Timestamp,
+    errors: f64,
+    peak_percent: u64,
+    /// Requests arrive, and none gets a response. Clients give up before the ingress counts an error.
+    is_hanging: bool,
+}
+
+/// Adds up errors over time, because a small site has fewer than ten requests in each window.
+#[derive(Debug, Default)]
+pub struct RouteWatch {
+    streaks: BTreeMap<String, Streak>,
+    observed_at: Option<Timestamp>,
+    /// The last time at which each worker was down, while the rates still contain its errors.
+    down_at: BTreeMap<Subject, Timestamp>,
+}
+
+impl RouteWatch {
+    /// Continues the problems that an earlier leader has found.
+    pub fn resume(state: &State, now: Timestamp) -> Self {
+        let open = state.problems().filter(|one| one.symptom.kind == ProblemKind::RouteErrors && one.ended_at.is_none());
+        let streak =
+            |since| Streak { since, last_error: now, errors: MIN_ERRORS, peak_percent: MIN_ERROR_PERCENT, is_hanging: false };
+        Self { streaks: open.map(|one| (one.symptom.subject.name.clone(), streak(one.since))).collect(), ..Self::default() }
+    }
+
+    /// Returns the symptoms of all routes. `down` has the workers without a ready instance, which explain their routes.
+    pub fn observe(
+        &mut self,
+        state: &State,
+        traffic: &ClusterTraffic,
+        down: &[&Subject],
+        now: Timestamp,
+        pace: Pace,
+    ) -> Vec<Symptom> {
+        let elapsed = self.observed_at.replace(now).map_or(Span::ZERO, |at| now.since(at));
+        for rates in traffic.routes.iter().filter(|rates| rates.requests_per_hour > 0) {
+            let is_hanging = rates.p50_micros.is_none() && !rates.is_tcp();
+            let percent = if is_hanging { 100 } else { rates.errors_per_hour.saturating_mul(100) / rates.requests_per_hour };
+            if percent < MIN_ERROR_PERCENT {
+                self.streaks.remove(&rates.route);
+                continue;
+            }
+            let new = Streak { since: now, last_error: now, errors: 0.0, peak_percent: 0, is_hanging };
+            let streak = self.streaks.entry(rates.route.clone()).or_insert(new);
+            (streak.last_error, streak.is_hanging) = (now, is_hanging);
+            streak.peak_percent = streak.peak_percent.max(percent.min(100));
+            let per_second = if is_hanging { rates.requests_per_second() } else { rates.errors_per_second() };
+            // The rate itself stands for a whole window of errors.
+            streak.errors = (streak.errors + per_second * elapsed.duration().as_secs_f64())
+                .max(per_second * traffic.span.duration().as_secs_f64());
+        }
+        self.forget_recovered(state, down, now, traffic.span);
+        // A silent ingress node may still answer with errors.
+        self.streaks.retain(|_, streak| now < streak.last_error + pace.minutes(5) || !traffic.silent.is_empty());
+        let slow: Vec<_> = traffic.routes.iter().filter(|rates| rates.p99_micros >= Some(SLOW_MICROS)).collect();
+        if slow.is_empty() && self.streaks.values().all(|streak| streak.errors < MIN_ERRORS) {
+            return Vec::new();
+        }
+        let owners = owners(state);
+        let failing = self.streaks.iter().filter(|(_, streak)| streak.errors >= MIN_ERRORS);
+        let failing = failing.filter_map(|(route, streak)| Some(errors(state, owners.get(route)?, streak, down)));
+        failing.chain(slow.into_iter().filter_map(|rates| Some(slowness(owners.get(&rates.route)?, rates)))).collect()
+    }
+
+    /// The rates contain the errors of an outage for one window after its end. They must not start a second problem.
+    fn forget_recovered(&mut self, state: &State, down: &[&Subject], now: Timestamp, window: Span) {
+        self.down_at.extend(down.iter().map(|worker| ((*worker).clone(), now)));
+        self.down_at.retain(|_, at| now < *at + window + REPORT_DELAY);
+        if !self.streaks.is_empty() && self.down_at.values().any(|at| *at < now) {
+            let owners = owners(state);
+            let has_recovered = |route: &ListedRoute| self.down_at.get(&worker(route)).is_some_and(|at| *at < now);
+            self.streaks.retain(|route, _| !owners.get(route).is_some_and(has_recovered));
+        }
+    }
+}
+
+/// Of two claims for a route, the loser has a problem and no instances.
+fn owners(state: &State) -> BTreeMap<String, ListedRoute> {
+    let mut all = state.route_list();
+    all.sort_by_key(|listed| (listed.ready > 0, listed.problem.is_none()));
+    all.into_iter().filter(|listed| listed.route.is_some()).map(|listed| (listed.name.clone(), listed)).collect()
+}
+
+fn errors(state: &State, route: &ListedRoute, streak: &Streak, down: &[&Subject]) -> Symptom {
+    let worker = worker(route);
+    let answer = match route.ready {
+        0 => "has no ready instance",
+        _ if streak.is_hanging => "is ready, but sends no response",
+        _ => "is ready, but its requests fail",
+    };
+    let stopped = stopped_workers(state, &route.namespace);
+    let cause = route.problem.clone().unwrap_or_else(|| format!("{worker} {answer}{stopped}"));
+    let next = if route.ready == 0 {
+        format!("ring events {worker}")
+    } else if streak.is_hanging {
+        format!("ring logs {worker} --since 10m --tail 20")
+    } else {
+        format!("ring logs {worker} --requests --status 5xx --since 10m")
+    };
+    let summary = format!("fails up to {} % of its requests", streak.peak_percent);
+    let found = Symptom::new(ProblemKind::RouteErrors, subject(route), summary, cause, next);
+    Symptom { since: Some(streak.since), is_covered: down.contains(&&worker), ..found }
+}
+
+/// A stopped database is no problem by itself, but the likely cause of errors beside it.
+fn stopped_workers(state: &State, namespace: &Name) -> String {
+    let stopped =
+        state.deployments_in(namespace).filter(|one| one.stopped && !one.deleting && one.spec.kind == ring_types::Kind::Worker);
+    let names: Vec<_> = stopped.take(5).map(|one| Subject::of(one).to_string()).collect();
+    if names.is_empty() { String::new() } else { format!("; stopped: {}", names.join(", ")) }
+}
+
+fn slowness(route: &ListedRoute, rates: &RouteRates) -> Symptom {
+    let cause = format!("one of 100 takes about {} s", rates.p99_micros.unwrap_or_default() / 1_000_000);
+    let next = format!("ring logs {}/{} --requests --slower 1s --since 10m", route.namespace, route.deployment);
+    Symptom::new(ProblemKind::RouteSlow, subject(route), "has slow requests", cause, next)
+}
+
+fn subject(route: &ListedRoute) -> Subject {
+    Subject::namespaced(SubjectKind::Route, &route.namespace, &route.name)
+}
+
+fn worker(route: &ListedRoute) -> Subject {
+    Subject::namespaced(SubjectKind::Deployment, &route.namespace, &route.deployment)
+}

@@ -1,0 +1,171 @@
+//! Tests problems and the timeline with the real delays.
+
+use ring_planner::problems::{Pace, RouteWatch, Tracker, of_workloads, ranked};
+use ring_state::{Command, ProblemChange, ProblemCommand, Subject, limits};
+use ring_types::ingress::{ClusterTraffic, RouteDefinition, RouteRates, RouteTls};
+use ring_types::{
+    DeploymentId, ExitOutcome, InstanceState, ProblemKind, RestartPolicy, Span, Specification, TimelineKind, Timestamp,
+};
+
+use crate::world::{World, job, worker};
+
+const KILLED: ExitOutcome = ExitOutcome::Signal { signal: 9, oom_killed: true };
+
+struct Watched {
+    world: World,
+    tracker: Tracker,
+    messages: Vec<String>,
+    entries: usize,
+}
+
+impl Watched {
+    fn new() -> (Self, DeploymentId) {
+        let mut world = World::current(2);
+        let mut web = worker("web", 1);
+        web.restart.max = RestartPolicy::UNLIMITED;
+        let (id, tracker) = (world.create(web), Tracker::new(Pace::default(), world.now));
+        let mut watched = Self { world, tracker, messages: Vec::new(), entries: 0 };
+        watched.run(120, |_| {});
+        (watched, id)
+    }
+
+    fn run(&mut self, seconds: u64, mut disturb: impl FnMut(&mut World)) {
+        for _ in 0..seconds / 2 {
+            let world = &mut self.world;
+            world.advance(Span::seconds(2));
+            disturb(world);
+            world.settle();
+            world.run_agents();
+            world.settle();
+            let changes =
+                self.tracker.changes(&world.state, ranked(of_workloads(&world.state, world.now, Pace::default())), world.now);
+            for change in &changes {
+                if let ProblemChange::Announce { text, .. } | ProblemChange::Resolve { text, .. } = change {
+                    self.messages.extend((!text.is_empty()).then(|| text.clone()));
+                }
+            }
+            if !changes.is_empty() {
+                self.entries += 1;
+                world.apply(Command::Problems(ProblemCommand::Change { changes }));
+            }
+        }
+    }
+
+    fn labels(&self) -> Vec<&str> {
+        self.messages.iter().filter_map(|text| text.split(' ').next()).collect()
+    }
+}
+
+fn end_running(world: &mut World, id: DeploymentId, outcome: &ExitOutcome) {
+    for instance in world.live(id).iter().filter(|one| one.state == InstanceState::Running) {
+        world.end(instance.id, outcome.clone());
+    }
+}
+
+#[test]
+fn an_hour_of_crashes_with_an_election_gives_one_down_and_one_ok() {
+    let (mut watched, id) = Watched::new();
+    let start = watched.world.now;
+    for _ in 0..2 {
+        watched.run(1800, |world| end_running(world, id, &ExitOutcome::Code(3)));
+        watched.tracker = Tracker::new(Pace::default(), watched.world.now);
+    }
+    assert_eq!(watched.labels(), ["DOWN"], "{:#?}", watched.messages);
+    assert!(watched.messages[0].contains("exited with code 3") && watched.messages[0].contains("next: ring logs ns/web"));
+    watched.run(900, |_| {});
+    assert_eq!(watched.labels(), ["DOWN", "OK"], "{:#?}", watched.messages);
+    let subject = Subject::of(&watched.world.deployment(id));
+    let exits: Vec<_> = watched.world.state.timeline_of(&subject).filter(|one| one.kind == TimelineKind::Exit).collect();
+    assert!(exits.len() == 1 && exits[0].count > 10 && exits[0].at < start + Span::seconds(5), "{exits:#?}");
+}
+
+#[test]
+fn a_leak_sends_one_warning_for_all_its_kills() {
+    let (mut watched, id) = Watched::new();
+    for _ in 0..5 {
+        end_running(&mut watched.world, id, &KILLED);
+        watched.run(600, |_| {});
+    }
+    assert_eq!(watched.labels(), ["WARN"], "{:#?}", watched.messages);
+    assert!(watched.messages[0].contains("out of memory") && watched.messages[0].contains("next: ring top ns/web"));
+}
+
+#[test]
+fn updates_failed_jobs_and_one_crash_send_nothing_and_a_quiet_hour_writes_nothing() {
+    let (mut watched, mut id) = Watched::new();
+    for version in 0..10 {
+        id = watched.world.change(Specification { image: format!("img:{version}"), ..worker("web", 2) }, false).id;
+        watched.run(60, |_| {});
+    }
+    let failing = watched.world.create(job("once"));
+    watched.run(3600, |world| end_running(world, failing, &ExitOutcome::Code(1)));
+    assert_eq!(watched.entries, 0);
+    end_running(&mut watched.world, id, &ExitOutcome::Code(1));
+    watched.run(900, |_| {});
+    assert!(watched.messages.is_empty() && watched.world.state.problems().next().is_none(), "{:#?}", watched.messages);
+}
+
+#[test]
+fn a_subject_with_many_events_displaces_only_its_own_and_old_ones_expire() {
+    let (mut watched, web) = Watched::new();
+    end_running(&mut watched.world, web, &KILLED);
+    let world = &mut watched.world;
+    let fail_job = |world: &mut World, code| {
+        let id = world.change(job("noisy"), true).id;
+        world.settle();
+        world.run_agents();
+        world.settle();
+        world.run_all(id);
+        end_running(world, id, &ExitOutcome::Code(code));
+    };
+    for code in 1..250 {
+        fail_job(world, code);
+    }
+    let count =
+        |world: &World, name: &str| world.state.timeline_since(Timestamp(0)).filter(|one| one.subject.name == name).count();
+    assert_eq!((count(world, "noisy"), count(world, "web")), (limits::TIMELINE_ENTRIES_PER_SUBJECT, 1));
+    world.advance(Span::seconds(15 * 24 * 3600));
+    fail_job(world, 1);
+    assert_eq!(world.state.timeline_since(Timestamp(0)).count(), 1);
+}
+
+#[test]
+fn a_route_without_responses_fails_and_errors_of_an_ended_outage_do_not() {
+    let mut world = World::current(2);
+    let site =
+        RouteDefinition { host: "shop.example.com".to_owned(), port: 80, tls: RouteTls::Off, ..RouteDefinition::default() };
+    let id = world.create(Specification { routes: vec![site], ..worker("web", 1) });
+    let web = Subject::of(world.state.deployment(id).unwrap());
+    let route = world.state.route_list().remove(0).name;
+    let mut watch = RouteWatch::default();
+    let mut observe = |seconds: u64, errors_per_hour, p50_micros, down: &[&Subject]| {
+        let rates = RouteRates { route: route.clone(), requests_per_hour: 7200, errors_per_hour, p50_micros, p99_micros: None };
+        let traffic = ClusterTraffic { span: Span::seconds(30), routes: vec![rates], ..ClusterTraffic::default() };
+        let found = watch.observe(&world.state, &traffic, down, world.now + Span::seconds(seconds), Pace::default());
+        found.into_iter().map(|one| (one.kind, one.is_covered)).collect::<Vec<_>>()
+    };
+    assert_eq!(observe(0, 0, None, &[]), [(ProblemKind::RouteErrors, false)]);
+    assert_eq!(observe(10, 0, Some(900), &[]), []);
+    assert_eq!(observe(20, 7200, Some(900), &[&web]), [(ProblemKind::RouteErrors, true)]);
+    assert_eq!(observe(25, 6000, Some(900), &[]), []);
+    assert_eq!(observe(70, 6000, Some(900), &[]), [(ProblemKind::RouteErrors, false)]);
+}
+
+#[test]
+fn an_update_that_crashes_is_listed_while_the_previous_version_serves() {
+    let mut world = World::current(2);
+    let old = world.create(crate::world::gated("web", 1, "v1"));
+    crate::releases::run(&mut world, 20);
+    let new = world.change(crate::world::gated("web", 1, "v2"), false).id;
+    let mut kinds = Vec::new();
+    for _ in 0..10 {
+        world.advance(Span::seconds(2));
+        world.settle();
+        world.run_all(new);
+        end_running(&mut world, new, &ExitOutcome::Code(3));
+        world.settle();
+        kinds.extend(of_workloads(&world.state, world.now, Pace::default()).into_iter().map(|one| one.kind));
+    }
+    assert!(!world.live(old).is_empty());
+    assert!(kinds.contains(&ProblemKind::UpdateStuck) && !kinds.contains(&ProblemKind::WorkerDown), "{kinds:?}");
+}

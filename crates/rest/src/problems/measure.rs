@@ -1,0 +1,175 @@
+//! The symptoms that only the leader measures.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use futures::{StreamExt as _, stream};
+use ring_api::model::{Certificate, CertificateStatus};
+use ring_proto::agent::v1::{HostUsage, question};
+use ring_state::{MemberState, State, Subject, Symptom};
+use ring_types::{Name, NodeId, NodeStatus, ProblemKind, SubjectKind, WebhookFormat};
+use ring_webhooks::HttpDeliverer;
+
+use super::{data, nodes};
+use crate::ingress_reports::{self, IngressReport};
+use crate::{App, view};
+
+const OVERLOAD_PERCENT: u64 = 90;
+/// A build or a start keeps a host busy for some minutes.
+const OVERLOAD_SAMPLES: u32 = 5;
+const MAX_CONCURRENT: usize = 32;
+
+pub(super) fn control_nodes(app: &App, state: &State) -> Vec<Symptom> {
+    let status = app.store.status();
+    let voters = ring_dispatcher::current_members(state).filter(|member| member.state == MemberState::Active);
+    let silent = voters.filter(|member| view::member(member, &status).reachable == Some(false));
+    let symptom = |member: &ring_state::Member| {
+        let subject = Subject::global(SubjectKind::ControlNode, &member.name);
+        let cause = "the cluster rejects all changes when half of its control nodes are down";
+        Symptom::new(ProblemKind::ControlNodeDown, subject, "does not answer the leader", cause, "ring cluster members")
+    };
+    silent.map(symptom).collect()
+}
+
+/// Routes, certificates, ingress nodes and stored images. None after an internal error.
+pub(super) async fn survey(app: &App, state: &State) -> Option<Vec<Symptom>> {
+    let listed = state.clone();
+    let mut found = tokio::task::spawn_blocking(move || routes(&listed)).await.ok()?;
+    let certificates = view::certificates(app.secret.clone(), state.clone(), |_| true).await.ok()?;
+    found.extend(certificates.iter().filter_map(certificate));
+    found.extend(ingress_reports::collect(app, state).await.into_iter().filter_map(ingress));
+    let images: Vec<_> = state.images().collect();
+    if !images.is_empty() {
+        let copies = app.blobs.copies(&images).await;
+        found.extend(images.iter().filter(|image| copies.count(image).is_none()).map(|image| {
+            let name = image
+                .tags
+                .first()
+                .map_or_else(|| format!("{}@{:.19}", image.name, image.contents.digest), |tag| format!("{}:{tag}", image.name));
+            let subject = Subject::namespaced(SubjectKind::Image, &image.namespace, &name);
+            Symptom::new(
+                ProblemKind::ImageMissing,
+                subject,
+                "is missing on all reachable control nodes",
+                "",
+                "push or apply it again",
+            )
+        }));
+    }
+    Some(found)
+}
+
+fn routes(state: &State) -> Vec<Symptom> {
+    let symptom = |route: ring_state::ListedRoute| {
+        let subject = Subject::namespaced(SubjectKind::Route, &route.namespace, &route.name);
+        let next = format!("ring route list -n {}", route.namespace);
+        Some(Symptom::new(ProblemKind::RouteBroken, subject, "has a problem", route.problem?, next))
+    };
+    state.route_list().into_iter().filter_map(symptom).collect()
+}
+
+fn certificate(one: &Certificate) -> Option<Symptom> {
+    let (kind, summary) = match (one.status, one.not_after) {
+        (CertificateStatus::Expired, _) => (ProblemKind::CertificateInvalid, "has expired".to_owned()),
+        (CertificateStatus::Failed, _) => (ProblemKind::CertificateInvalid, "is missing or unusable".to_owned()),
+        (CertificateStatus::Valid, Some(end)) if one.error.is_some() || (one.secret.is_some() && one.next_step.is_some()) => {
+            (ProblemKind::CertificateExpiring, format!("expires at {}", end.whole_seconds()))
+        }
+        _ => return None,
+    };
+    let subject = Subject::namespaced(SubjectKind::Certificate, &Name::new(&one.namespace).ok()?, &one.host);
+    let next = one.next_step.as_deref().unwrap_or("ring certificate list");
+    let since = one.not_after.filter(|_| one.status == CertificateStatus::Expired);
+    Some(Symptom {
+        part: "validity".to_owned(),
+        since,
+        ..Symptom::new(kind, subject, summary, one.error.clone().unwrap_or_default(), next)
+    })
+}
+
+/// A node that is down has its own problem.
+fn ingress(IngressReport { node, status }: IngressReport) -> Option<Symptom> {
+    let (is_down, cause) = match status {
+        _ if node.status != NodeStatus::Ready => return None,
+        Err(error) => (true, error),
+        Ok(status) if status.problems.is_empty() => return None,
+        Ok(status) => (status.listening.is_empty(), status.problems.join("; ")),
+    };
+    let (kind, summary) = if is_down {
+        (ProblemKind::IngressDown, "has an ingress that serves no requests")
+    } else {
+        (ProblemKind::IngressFault, "has an ingress that reports a problem")
+    };
+    Some(Symptom {
+        part: "ingress".to_owned(),
+        ..Symptom::new(kind, nodes::subject(&node), summary, cause, "ring ingress status")
+    })
+}
+
+/// Counts the consecutive samples in which each host was overloaded.
+pub(super) struct Loads(BTreeMap<NodeId, (u32, &'static str)>);
+
+impl Loads {
+    /// Continues the problems that an earlier leader has found.
+    pub(super) fn resume(state: &State) -> Self {
+        let open: Vec<_> = super::stored(state).filter(|one| one.kind == ProblemKind::NodeOverloaded).collect();
+        let busy = state.nodes().filter(|node| open.iter().any(|one| one.subject.name == node.name.as_str()));
+        Self(busy.map(|node| (node.id, (OVERLOAD_SAMPLES, "processors or memory"))).collect())
+    }
+
+    pub(super) async fn measure(&mut self, app: &App, state: &State) -> Vec<Symptom> {
+        let ready: Vec<_> = state.nodes().filter(|node| node.status == NodeStatus::Ready).map(|node| node.id).collect();
+        let ask = |node: NodeId| async move { (node, app.agents.metrics(node, question::Metrics::default()).await) };
+        let mut answers = stream::iter(ready).map(ask).buffer_unordered(MAX_CONCURRENT);
+        while let Some((node, answer)) = answers.next().await {
+            let Some(host) = answer.ok().and_then(|metrics| metrics.host) else { continue };
+            let before = self.0.remove(&node).map_or(0, |(samples, _)| samples);
+            self.0.extend(scarce_resource(&host).map(|resource| (node, (before.saturating_add(1), resource))));
+        }
+        self.0.retain(|node, _| state.node(*node).is_some());
+        let lasting = self.0.iter().filter(|(_, (samples, _))| *samples >= OVERLOAD_SAMPLES);
+        let symptom = |(node, (_, resource)): (&NodeId, &(u32, &str))| {
+            let summary = format!("uses more than {OVERLOAD_PERCENT} % of its {resource}");
+            Some(Symptom::new(
+                ProblemKind::NodeOverloaded,
+                nodes::subject(state.node(*node)?),
+                summary,
+                "",
+                "ring top --since 1h",
+            ))
+        };
+        lasting.filter_map(symptom).collect()
+    }
+}
+
+fn scarce_resource(host: &HostUsage) -> Option<&'static str> {
+    let sample = host.samples.last()?;
+    if sample.memory_bytes.saturating_mul(100) > host.memory_total_bytes.saturating_mul(OVERLOAD_PERCENT) {
+        return Some("memory");
+    }
+    (u64::from(sample.cpu_permille) > OVERLOAD_PERCENT * 10).then_some("processors")
+}
+
+/// Calls the outside monitors, but only after a quorum has confirmed this leader. None without that confirmation.
+pub(super) async fn send_heartbeats(app: &App, deliverer: &HttpDeliverer) -> Option<Vec<Symptom>> {
+    let is_monitor = |one: &&std::sync::Arc<ring_state::Webhook>| one.channel.format == Some(WebhookFormat::Heartbeat);
+    if !app.store.local_state().webhooks().any(|one| is_monitor(&one)) {
+        return Some(Vec::new());
+    }
+    let state = &app.store.read().await.ok().filter(|state| state.drill().is_none())?;
+    let mut calls = Vec::new();
+    for monitor in state.webhooks().filter(is_monitor) {
+        calls.push(async move {
+            let (reason, next) =
+                (deliverer.heartbeat(state, monitor).await.err()?.reason, format!("ring webhook test {}", monitor.id));
+            Some(Symptom::new(
+                ProblemKind::HeartbeatFailing,
+                data::webhook_subject(monitor),
+                "accepts no heartbeats",
+                reason,
+                next,
+            ))
+        });
+    }
+    Some(join_all(calls).await.into_iter().flatten().collect())
+}

@@ -1,0 +1,92 @@
+//! `GET /events`: the timeline of the cluster.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ring_api::errors::ErrorCode;
+use ring_api::model::TimelineEvent;
+use ring_api::problem::Problem;
+use ring_api::query::HistoryQuery;
+use ring_state::{State, Subject, TimelineEntry};
+use ring_types::{Feature, SubjectKind, Timestamp};
+use utoipa_axum::router::UtoipaMethodRouter;
+use utoipa_axum::routes;
+
+use crate::App;
+use crate::auth::Caller;
+use crate::body::Json;
+use crate::error::{ApiError, Result};
+use crate::state_view::{Query, StateView};
+use crate::view::problems as view;
+
+pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
+    vec![routes!(list_events)]
+}
+
+/// Lists what has happened to workloads and nodes, and what users have done, the oldest first.
+///
+/// `name` selects an object, also a deleted one. A deployment includes its release, routes, volumes and secrets. `after` selects
+/// the entries with a higher `version`. `limit` keeps the newest entries.
+#[utoipa::path(get, path = "/events", tag = "cluster",
+    params(("namespace" = Option<String>, Query), ("name" = Option<String>, Query), ("node" = Option<String>, Query),
+        ("since" = Option<String>, Query), ("until" = Option<String>, Query), ("level" = Option<String>, Query),
+        ("after" = Option<u64>, Query), ("limit" = Option<u32>, Query)),
+    responses((status = 200, body = Vec<TimelineEvent>), (status = 400, body = Problem), (status = 409, body = Problem)))]
+async fn list_events(
+    caller: Caller,
+    StateView { state, .. }: StateView,
+    Query(query): Query,
+) -> Result<Json<Vec<TimelineEvent>>> {
+    let query = HistoryQuery::parse(&query)?;
+    if !state.has(Feature::Problems) {
+        let error =
+            ApiError::new(ErrorCode::ObjectState, "the cluster keeps a timeline only after the upgrade of all control nodes");
+        return Err(error.hint("see: ring cluster status"));
+    }
+    let related = related(&state, &query);
+    let is_wanted = |entry: &&Arc<TimelineEntry>| {
+        let subject = &entry.subject;
+        let is_on = |node: &String| {
+            entry.node.as_ref().is_some_and(|own| own.as_str() == node) || (subject.namespace.is_none() && subject.name == *node)
+        };
+        is_in_namespace(subject, &query)
+            && (query.names.is_empty() || query.names.contains(&subject.name) || related.contains(subject))
+            && query.node.as_ref().is_none_or(is_on)
+            && query.until.is_none_or(|until| entry.at < until)
+            && query.after.is_none_or(|after| entry.version.0 > after)
+            && view::may_read_entry(&caller, entry)
+    };
+    let selected = state.timeline_since(query.since.unwrap_or(Timestamp(i64::MIN))).rev().filter(is_wanted);
+    let events = selected.map(|entry| view::event(entry, &caller)).filter(|event| Some(event.level) >= query.level);
+    let mut found: Vec<_> = events.take(query.limit.map_or(usize::MAX, |limit| limit as usize)).collect();
+    found.sort_by_key(|event| (event.at, event.id));
+    Ok(Json(found))
+}
+
+/// The events of nodes belong to the story of each namespace.
+fn is_in_namespace(subject: &Subject, query: &HistoryQuery) -> bool {
+    match (&query.namespace, &subject.namespace) {
+        (Some(wanted), Some(own)) => wanted == own.as_str(),
+        (Some(_), None) => query.names.is_empty(),
+        (None, _) => true,
+    }
+}
+
+fn related(state: &State, query: &HistoryQuery) -> BTreeSet<Subject> {
+    let mut found = BTreeSet::new();
+    for one in state.deployments().filter(|one| query.names.iter().any(|name| name == one.spec.name.as_str())) {
+        let mut add = |kind, name: String| found.insert(Subject::namespaced(kind, &one.spec.namespace, &name));
+        let releases = one.membership.release.iter().map(|name| (SubjectKind::Release, name.to_string()));
+        let routes =
+            one.spec.routes.iter().flat_map(|route| {
+                [(SubjectKind::Route, route.key().to_string()), (SubjectKind::Certificate, route.host.clone())]
+            });
+        let secrets = one.spec.secret_refs().into_iter().map(|name| (SubjectKind::Secret, name.to_string()));
+        let configs = one.spec.config_refs().into_iter().map(|name| (SubjectKind::Config, name.to_string()));
+        let volumes = state.local_volumes(one).map(|volume| (SubjectKind::Volume, volume.name.to_string()));
+        for (kind, name) in releases.chain(routes).chain(secrets).chain(configs).chain(volumes) {
+            add(kind, name);
+        }
+    }
+    found
+}

@@ -1,0 +1,88 @@
+//! The actions of users that can explain an outage, for the timeline. The audit log has all others.
+
+use ring_types::{DeploymentId, Kind, SubjectKind, TimelineKind};
+
+use super::Tx;
+use super::timeline::Happening;
+use crate::{Command, DeploymentChange, EventLevel, NodeUpdate, Reply, State, Subject, TransferCommand, TransferWork};
+
+impl Tx<'_> {
+    pub(super) fn record_user_action(&mut self, user: &str, command: &Command, reply: &Reply) {
+        if user.is_empty() || matches!(reply, Reply::Refused(_)) {
+            return;
+        }
+        for (subject, action) in actions(self.state, command, reply) {
+            // A script can write a value all the time.
+            let repeats = matches!(subject.kind, SubjectKind::Secret | SubjectKind::Config);
+            let happening = Happening::new(subject, TimelineKind::Action, EventLevel::Info, format!("{action} by {user}"));
+            self.record(if repeats { happening.repeatable() } else { happening });
+        }
+    }
+}
+
+/// `state` contains the result of the command. A release records its author itself.
+fn actions(state: &State, command: &Command, reply: &Reply) -> Vec<(Subject, String)> {
+    // Pipelines create and delete jobs all day.
+    let of = |id: DeploymentId, action: &str| {
+        let lasting = state.deployment(id).filter(|one| one.spec.kind == Kind::Worker || one.schedule.is_some());
+        lasting.map(|one| (Subject::of(one), action.to_owned()))
+    };
+    let single = match (command, reply) {
+        (Command::Apply { .. }, Reply::Deployments(outcomes)) => {
+            return outcomes.iter().filter_map(|one| of(one.id, applied(&one.outcome)?)).collect();
+        }
+        (_, Reply::Deleted(ids)) => return ids.iter().filter_map(|id| of(*id, "deleted")).collect(),
+        (Command::RestartDeployment(request), _) => of(request.id, "restarted"),
+        (Command::RollbackDeployment(request), _) => of(request.id, "rolled back"),
+        (Command::ScaleDeployment { id, replicas }, _) => of(*id, &format!("scaled to {replicas}")),
+        (Command::PromoteDeployment { id }, _) => of(*id, "promoted"),
+        (Command::StopDeployment { id }, _) => of(*id, "stopped"),
+        (Command::StartDeployment { id, empty, .. }, _) => of(*id, if *empty { "started without its data" } else { "started" }),
+        (Command::SuspendSchedule { id, suspended }, _) => of(*id, if *suspended { "suspended" } else { "resumed" }),
+        (Command::PutSecret { namespace, name, .. }, _) => state
+            .secret_named(namespace, name)
+            .filter(|secret| secret.created_at < state.clock())
+            .map(|_| (Subject::namespaced(SubjectKind::Secret, namespace, name), "changed".to_owned())),
+        (Command::PutConfig { namespace, name, .. }, _) => state
+            .config_named(namespace, name)
+            .filter(|config| config.created_at < state.clock() && config.updated_at == state.clock())
+            .map(|_| (Subject::namespaced(SubjectKind::Config, namespace, name), "changed".to_owned())),
+        (Command::UpdateNode(update), _) => state
+            .node(update.node)
+            .zip(node_action(update))
+            .map(|(node, action)| (Subject::global(SubjectKind::Node, &node.name), action.to_owned())),
+        (Command::Transfer(command), _) => transfer_action(command),
+        _ => None,
+    };
+    single.into_iter().collect()
+}
+
+const fn applied(change: &DeploymentChange) -> Option<&'static str> {
+    match change {
+        DeploymentChange::Unchanged => None,
+        DeploymentChange::Created => Some("created"),
+        DeploymentChange::Scaled => Some("changed in place"),
+        DeploymentChange::Replaced(_) | DeploymentChange::Updated(_) | DeploymentChange::Restored(_) => Some("updated"),
+    }
+}
+
+const fn node_action(update: &NodeUpdate) -> Option<&'static str> {
+    match update {
+        NodeUpdate { lost: true, .. } => Some("declared lost"),
+        NodeUpdate { drain: Some(_), .. } => Some("drained"),
+        NodeUpdate { schedulable: Some(false), .. } => Some("cordoned"),
+        NodeUpdate { schedulable: Some(true), .. } => Some("uncordoned"),
+        _ => None,
+    }
+}
+
+fn transfer_action(command: &TransferCommand) -> Option<(Subject, String)> {
+    let TransferCommand::Start { namespace, name, work, .. } = command else { return None };
+    let action = match work {
+        TransferWork::Backup { .. } => return None,
+        TransferWork::Move { .. } => "move started",
+        TransferWork::Import => "import started",
+        TransferWork::Restore { .. } | TransferWork::Adopt { .. } => "restore started",
+    };
+    Some((Subject::namespaced(SubjectKind::Volume, namespace, name), action.to_owned()))
+}
