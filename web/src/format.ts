@@ -8,9 +8,10 @@ export const count = (value: number, noun: string) => `${number(value)} ${noun}$
 export const percent = (share: number) => `${Number((100 * share).toFixed(2))}%`;
 export const cores = (value: number) => `${Number(value.toFixed(2))} core${value === 1 ? "" : "s"}`;
 export const clock = (time: string | number) => clockTimes.format(new Date(time));
-export const day = (time: string) => days.format(new Date(time));
+export const day = (time: string | number) => days.format(new Date(time));
 export const dateTime = (time: string) => dateTimes.format(new Date(time));
 export const shortId = (id: string) => id.slice(-8);
+export const shortDigest = (text: string) => text.replace(/(sha256:[\da-f]{12})[\da-f]{52}/, "$1");
 export const capital = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
 export const words = (code: string) => capital(code.replaceAll("_", " "));
 export const sum = <T>(items: T[], value: (item: T) => number) => items.reduce((total, item) => total + value(item), 0);

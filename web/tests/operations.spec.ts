@@ -14,7 +14,7 @@ test("one click leads from a problem to its cause", async ({ page }) => {
   await expect(page.getByRole("log")).toContainText("column total already exists");
   await review(page, "failed-job", false);
   await page.goBack();
-  await page.getByRole("link", { name: "shop/search waits" }).click();
+  await page.locator(".problem", { hasText: "shop/search has 0 of 1" }).click();
   await expect(page.locator(".notice")).toContainText(/Why this deployment is pending.*disk/);
   await review(page, "pending", false);
 });
@@ -262,7 +262,7 @@ test("a failed backup is a problem, and an earlier one can be restored", async (
   await shows(page, "The last backup has failed");
   renameSync(`${path}-away`, path);
   await go(page, "now");
-  await page.getByRole("link", { name: "Volume shop/orders has a backup problem" }).click();
+  await page.locator(".problem", { hasText: "Volume shop/orders has a backup problem" }).click();
   await button(page, "Show backups").click();
   await page.getByRole("button", { name: "Restore backup" }).click();
   await expect(page.locator("dialog")).toContainText(/backup [\da-f]{8} of shop\/orders.*stops briefly.*another name.*UTC/);
@@ -379,7 +379,7 @@ test("a node shows its problem, its free space and its data", async ({ page }) =
   // No disk has this much free space.
   await restart('[server.agent]\nmin_free_disk = "1000000Ti"\n');
   await open(page, cluster);
-  await page.getByRole("link", { name: "Node node-3 has a nearly full disk" }).click();
+  await page.locator(".problem", { hasText: "Node node-3 has a nearly full disk" }).click();
   for (const text of ["ring node prune node-3", " free of ", "Volume shop/data of db"]) await shows(page, text);
   await review(page, "node-problem");
   await go(page, "nodes");

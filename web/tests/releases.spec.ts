@@ -58,7 +58,7 @@ test("a release that ring has rolled back is a problem", async ({ page }) => {
   await ended("mailer", 1, "succeeded");
   await apply(cluster, { sender: { ...CHECKED, ...script("exit 1"), restart: { max: 0 } } }, manifest);
   await open(page, cluster);
-  await page.getByRole("link", { name: "Release 2 of shop/mailer failed, and ring has restored release 1" }).click();
+  await page.locator(".problem", { hasText: "Release shop/mailer number 2 has failed, and ring has restored number 1" }).click();
   await expect(region(page, "History")).toContainText(/Release 3.*Rollback to 1.*automatic.*Release 2.*Failed/);
 });
 

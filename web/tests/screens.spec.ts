@@ -7,9 +7,10 @@ let examples: Promise<void> | undefined;
 
 /** The expected text with 0, 5 and 5,000 deployments. The last one also applies to larger clusters. */
 const SCREENS: [name: string, path: string, ...texts: string[]][] = [
-  ["now", "now", "No current problems", "shop/migrate failed with exit code 3.", "100 deployments wait for a suitable node."],
+  ["now", "now", "No current problems", "shop/migrate failed with exit code 3.", "100 problems: worker down."],
   ["deployments", "deployments", "No deployments yet", "5 deployments in 1 namespace", "1–25 of 5,000"],
   ["deployment", "deployments/shop/storefront", "Deployment not found", "Rollout timeline"],
+  ["usage", "deployments/shop/storefront", "Deployment not found", "Memory peak"],
   ["releases", "releases", "No releases yet"],
   ["search", "logs/search", "Search current and old output"],
   ["sources", "logs", "No deployments yet", "shop/migrate"],

@@ -346,11 +346,6 @@ export interface components {
             node?: string | null;
             source?: string | null;
         };
-        CreateWebhook: {
-            events?: string[];
-            secret?: string | null;
-            url: string;
-        };
         DeleteBackups: {
             backups?: string[];
             force?: boolean;
@@ -530,6 +525,12 @@ export interface components {
         };
         FindMissingBlobs: {
             digests: string[];
+        };
+        FoundRequests: {
+            kept_since?: components["schemas"]["Timestamp"] | null;
+            matches: number;
+            missing: components["schemas"]["MissingNode"][];
+            requests: components["schemas"]["LoggedRequest"][];
         };
         FullIngressSettings: components["schemas"]["IngressSettings"] & {
             takeover_ports?: string | null;
@@ -749,6 +750,22 @@ export interface components {
             reason: string;
         };
         LogStream: "stdout" | "stderr";
+        LoggedRequest: {
+            attempts?: number | null;
+            bytes_out?: number;
+            client?: string | null;
+            deployment?: string;
+            duration_ms?: number;
+            error?: string | null;
+            host?: string | null;
+            instance?: components["schemas"]["Id"] | null;
+            method?: string | null;
+            namespace?: string;
+            node?: string;
+            path?: string | null;
+            status?: number | null;
+            time?: components["schemas"]["Timestamp"];
+        };
         LoginOption: {
             dashboard_url: string;
             rule: string;
@@ -1070,6 +1087,7 @@ export interface components {
             strip_path?: boolean;
             timeout?: string;
             tls?: boolean;
+            unavailable_page?: string | number | boolean;
         };
         ManifestSchedule: {
             catch_up?: string;
@@ -1130,6 +1148,10 @@ export interface components {
             kind: components["schemas"]["Kind"];
             nodes: string[];
             runtime: components["schemas"]["RuntimeKind"];
+        };
+        MissingNode: {
+            node: string;
+            reason: string;
         };
         Mount: {
             destination: string;
@@ -1303,6 +1325,17 @@ export interface components {
             revision: number;
             warnings?: string[];
         };
+        OpenProblem: {
+            cause: string;
+            critical: boolean;
+            kind: string;
+            next_step: string;
+            release?: components["schemas"]["PriorRelease"] | null;
+            silenced_until?: components["schemas"]["Timestamp"] | null;
+            since?: components["schemas"]["Timestamp"] | null;
+            subject: components["schemas"]["Subject"];
+            summary: string;
+        };
         Outdated: {
             configs: string[];
             deployment: string;
@@ -1411,6 +1444,12 @@ export interface components {
             image_digest?: string | null;
             manifest: components["schemas"]["ManifestDeployment"];
         };
+        PriorRelease: {
+            author: string;
+            created_at: components["schemas"]["Timestamp"];
+            name: string;
+            number: number;
+        };
         Problem: {
             code?: string;
             detail?: string;
@@ -1471,6 +1510,10 @@ export interface components {
             namespace: string;
             value?: string | null;
             value_base64?: string | null;
+        };
+        PutSilence: {
+            duration: components["schemas"]["Duration"];
+            target: string;
         };
         Rebalance: {
             moves: components["schemas"]["Move"][];
@@ -1687,6 +1730,11 @@ export interface components {
         SetNamespaceNetwork: {
             enabled: boolean;
         };
+        Silence: {
+            author: string;
+            target: string;
+            until: components["schemas"]["Timestamp"];
+        };
         Spread: string;
         StartDeployment: {
             empty?: boolean;
@@ -1713,12 +1761,30 @@ export interface components {
             verifier: string;
         };
         StopCause: "scaled_down" | "superseded" | "deleted" | "unhealthy" | "stopped_by_check" | "timed_out" | "drained" | "cleared" | "retried" | "makes_room" | "rebalanced" | "disconnected";
+        Subject: {
+            kind: string;
+            name: string;
+            namespace?: string | null;
+            title: string;
+        };
         TerminalSize: {
             columns: number;
             rows: number;
         };
         TestTrustRule: {
             id_token?: string | null;
+        };
+        TimelineEvent: {
+            at: components["schemas"]["Timestamp"];
+            count: number;
+            id: number;
+            kind: string;
+            last_at: components["schemas"]["Timestamp"];
+            level: components["schemas"]["EventLevel"];
+            message: string;
+            node?: string | null;
+            subject: components["schemas"]["Subject"];
+            version: number;
         };
         Timestamp: string;
         Token: {
@@ -1822,6 +1888,30 @@ export interface components {
             network_sent_bytes?: number | null;
             processes?: number | null;
         };
+        UsageHistory: {
+            missing: components["schemas"]["MissingNode"][];
+            series: components["schemas"]["UsageSeries"][];
+            step_seconds: number;
+        };
+        UsagePoint: {
+            at: components["schemas"]["Timestamp"];
+            cpu_millis?: number | null;
+            cpu_peak_millis?: number | null;
+            disk_free_bytes?: number | null;
+            errors: number;
+            memory_limit_bytes?: number | null;
+            memory_peak_bytes?: number | null;
+            p50_micros?: number | null;
+            p99_micros?: number | null;
+            requests: number;
+        };
+        UsageSeries: {
+            crashes: number;
+            name: string;
+            namespace?: string | null;
+            points: components["schemas"]["UsagePoint"][];
+            total: components["schemas"]["UsagePoint"];
+        };
         User: {
             created_at?: components["schemas"]["Timestamp"] | null;
             id: components["schemas"]["Id"];
@@ -1892,6 +1982,17 @@ export interface components {
             secret?: string | null;
             url: string;
             version?: number;
+        };
+        WebhookDetails: components["schemas"]["Webhook"] & {
+            format?: string | null;
+            namespaces?: string[];
+        };
+        WebhookRequest: {
+            events?: string[];
+            format?: string | null;
+            namespaces?: string[];
+            secret?: string | null;
+            url: string;
         };
     };
     responses: never;

@@ -201,7 +201,7 @@ function Webhooks() {
               size={10}
               empty={
                 <Empty icon="traffic" title="No webhooks yet" command="ring webhook create URL">
-                  A webhook sends the events of the cluster to another program.
+                  A webhook sends alerts to Slack, Discord or ntfy, or events to another program.
                 </Empty>
               }
               columns={{

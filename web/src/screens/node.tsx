@@ -3,7 +3,6 @@ import type { Api, Disk, NodeUsage } from "../api/types";
 import { bytes, capital, count, number } from "../format";
 import { nodeHealth } from "../state/health";
 import { live } from "../state/live";
-import { nodeProblems } from "../state/problems";
 import { useStore } from "../state/store";
 import { Card, Empty, Loaded, Notice, Page, ReadOnly } from "../ui/layout";
 import { lazy } from "../ui/lazy";
@@ -11,6 +10,7 @@ import { Table } from "../ui/table";
 import { Facts, Labels, Status, Tags, Time } from "../ui/values";
 import { nameCell, statusCell } from "./deployments";
 import { DiskSpace, NodeActions, rowsOn } from "./nodes";
+import { ProblemNotices } from "./problems";
 import { Meter, newestUse } from "./usage";
 
 const Chart = lazy(() => import("../ui/chart"));
@@ -67,9 +67,7 @@ export function NodePage({ name }: { name: string }) {
         </>
       }
     >
-      {nodeProblems(node).map(({ tone, text, detail }) => (
-        <Notice key={text} tone={tone} title={`The node ${text}`} text={detail} />
-      ))}
+      <ProblemNotices of={({ subject }) => subject.kind === "node" && subject.name === name} />
       {node.drain && node.drain.workers + node.drain.jobs > 0 && (
         <Notice
           tone="busy"

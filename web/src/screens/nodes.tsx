@@ -104,7 +104,7 @@ function Host({ node, use, rows, disks }: { node: Node; use?: Use; rows: Row[]; 
               title={`${fullName(row)}: ${rowHealth(row).label}`}
             >
               <Icon name={rowHealth(row).tone} />
-              {row.name} ×{row.nodes?.[node.name]}
+              {fullName(row)} ×{row.nodes?.[node.name]}
             </a>
           ))}
           {rows.length > MAX_CHIPS && (

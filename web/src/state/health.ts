@@ -60,7 +60,8 @@ function verdictHealth(row: Row, { phase, cause }: Api["Verdict"], plain: Health
   if (lacks || cause === "dependency_missing" || cause === "dependency_failed")
     return { tone: "warn", label: row.ready ? "Degraded" : "Blocked" };
   if (row.kind === "job") return { ...plain, tone: "busy" };
-  if (cause && !NORMAL_CAUSES.includes(cause)) return { tone: "warn", label: "Degraded" };
+  if (cause && !NORMAL_CAUSES.includes(cause))
+    return row.ready ? { tone: "warn", label: "Degraded" } : { tone: "bad", label: "Down" };
   if (row.reason === "unproven") return { tone: "warn", label: "Unproven" };
   if (row.ready >= row.desired) return { ...plain, tone: "busy" };
   return { tone: "busy", label: row.parent_id ? "Updating" : row.status === "running" ? "Not ready" : plain.label };

@@ -8,7 +8,9 @@ import { Card, Empty, Loaded } from "../../ui/layout";
 import { Table } from "../../ui/table";
 import { Message, Status, Time } from "../../ui/values";
 import { Schedule } from "../jobs";
+import { ProblemNotices } from "../problems";
 import { Events } from "./events";
+import { History } from "./history";
 import { Specification } from "./specification";
 import { Timeline } from "./timeline";
 
@@ -85,8 +87,15 @@ export function Overview({ row, details, versions }: { row: Row; details: Api["D
     watch: row,
     everyMs: 30_000,
   });
+  const routes = (details.routes ?? []).map(({ host, path, listen }) => (listen ? `tcp:${listen}` : `${host}${path ?? "/"}`));
   return (
     <>
+      <ProblemNotices
+        namespace={row.namespace}
+        of={({ kind, subject }) =>
+          subject.kind === "route" ? routes.includes(subject.name) : kind === "worker_crashes" && subject.name === row.name
+        }
+      />
       {row.is_schedule ? (
         <Card title="Schedule">
           <Schedule row={row} />
@@ -97,6 +106,7 @@ export function Overview({ row, details, versions }: { row: Row; details: Api["D
           <Timeline details={details} events={events.data ?? []} versions={versions} />
         </>
       )}
+      {(row.kind !== "job" || row.is_schedule) && <History namespace={row.namespace} name={row.name} />}
       <div class="columns">
         <Card title="Events">
           <Loaded from={events}>{(list) => <Events events={list} details={details} />}</Loaded>

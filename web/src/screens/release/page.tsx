@@ -1,6 +1,6 @@
 import { useResource } from "../../api/resource";
 import type { Api } from "../../api/types";
-import { capital } from "../../format";
+import { capital, shortDigest } from "../../format";
 import { statusHealth } from "../../state/health";
 import { fullName, linkTo, live } from "../../state/live";
 import { type Release, releaseLink } from "../../state/releases";
@@ -75,8 +75,11 @@ function Differences({ release, history }: { release: Release; history: Release[
 function Members({ release }: { release: Release }) {
   const { rows, applications } = useStore(live);
   const { namespace, members = [], configs = [] } = release;
-  const version = ({ id }: Api["ReleaseMember"]) =>
-    applications.find((row) => row.id === id) ?? rows.find((row) => row.id === id);
+  // A restart gives the member another id.
+  const version = ({ id, name }: Api["ReleaseMember"]) =>
+    applications.find((row) => row.id === id) ??
+    rows.find((row) => row.id === id) ??
+    (id ? applications.find((row) => row.namespace === namespace && row.name === name) : undefined);
   return (
     <Card title={`Contents of release ${release.number}`}>
       <Table
@@ -86,12 +89,12 @@ function Members({ release }: { release: Release }) {
         columns={{
           Deployment: ({ name, id, kind, image, image_digest }) => (
             <>
-              <a class="name" href={linkTo({ namespace, name, id: id ?? undefined })}>
+              <a class="name" href={linkTo({ namespace, name, id: rows.find((row) => row.id === id)?.id })}>
                 {name}
               </a>{" "}
               <small>{capital(kind)}</small>
-              <Message text={image && `\`${image}\``} />
-              <Message text={image_digest && `\`${image_digest}\``} />
+              <Message text={image && `\`${shortDigest(image)}\``} />
+              <Message text={image_digest && `\`${shortDigest(image_digest)}\``} />
             </>
           ),
           "Status now": (member) => {

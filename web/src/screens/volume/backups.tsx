@@ -46,7 +46,8 @@ export function Backups({ volume, targets, watch }: { volume: VolumeName; target
                 Backup: ({ id }) => <code>{shortBackupId(id)}</code>,
                 Size: ({ size_bytes }) => bytes(size_bytes),
                 Mode: ({ mode }) => mode ?? "–",
-                Data: ({ earlier, doubtful }) => (doubtful ? "Doubtful: much smaller than the last dump" : earlier ? "Earlier" : "Current"),
+                Data: ({ earlier, doubtful }) =>
+                  doubtful ? "Doubtful: much smaller than the last dump" : earlier ? "Earlier" : "Current",
                 Target: (backup) => backup.target,
                 Actions: (backup) => <Restore volume={volume} backup={backup} />,
               }}

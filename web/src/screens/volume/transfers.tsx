@@ -91,7 +91,8 @@ export function EndedTransfers({ transfers }: { transfers: Transfer[] }) {
         Transfer: describe,
         Result: resultCell,
         Backup: ({ backup }) => (backup ? <code>{shortBackupId(backup)}</code> : "–"),
-        Copied: (transfer) => bytes(transfer.bytes),
+        // An import does not report its size.
+        Copied: (transfer) => (transfer.kind === "import" && !transfer.bytes ? "–" : bytes(transfer.bytes)),
         Duration: ({ created_at, ended_at }) => ended_at && duration(Date.parse(ended_at) - Date.parse(created_at)),
         Ended: ({ ended_at }) => <Time value={ended_at} />,
       }}
