@@ -59,8 +59,9 @@ fn a_snapshot_from_before_a_move_never_starts_the_old_copy() {
     destination.kill9().unwrap();
     shop.crash_database();
     shop.restore_snapshot();
-    shop.wait_output("status", "ring volume adopt test/db");
-    assert!(shop.run("backup create test/db").error().unwrap().contains("outdated"));
+    shop.wait_output("status", "a later copy has replaced this one; run `ring volume adopt test/db`");
+    let refused = shop.run("backup create test/db").error().unwrap();
+    assert!(refused.contains("outdated"), "{refused}");
     assert!(shop.run("volume restore --lost --yes").stderr.contains("ring volume adopt test/db"));
     let waiting = shop.run("volume adopt test/db");
     assert!(waiting.code != Some(0) && waiting.stderr.contains(destination.name()), "{waiting:?}");
@@ -91,7 +92,7 @@ fn an_adoption_can_be_undone_and_a_new_volume_names_its_copy() {
     let mark = shop.holder().volumes_dir().join(format!(".{}.ring", shop.cluster.volume("later").unwrap().1));
     wait::until(IN_TIME, "the mark of the import", || mark.exists()).unwrap();
     shop.restore_snapshot();
-    shop.wait_output("status", "ring volume adopt test/db");
+    shop.wait_output("status", "a later copy has replaced this one; run `ring volume adopt test/db`");
     let adopted = shop.ok("volume adopt");
     shop.wait_rows("2");
     shop.ok(&hinted(&adopted, "volume restore").unwrap());

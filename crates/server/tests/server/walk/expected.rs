@@ -68,6 +68,10 @@ impl AccessRule {
             (_, "/routes" | "/certificates" | "/certificates/{host}/renew") => may("deployments", method != "GET"),
             // The stream omits the nodes for a caller without `nodes:read`.
             ("GET", "/overview") => may("deployments", false),
+            // Problems, events, usage and requests describe deployments.
+            ("GET", "/problems" | "/events" | "/usage" | "/namespaces/{name}/requests") => may("deployments", false),
+            // A silence changes the alerts of webhooks.
+            (_, "/silences") => may("webhooks", method != "GET"),
             // These routes delete deployments.
             ("POST", "/namespaces/{name}/prune") => may("deployments", true),
             (_, "/namespaces/{name}/retention") => may("deployments", method != "GET"),
