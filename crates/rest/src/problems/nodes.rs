@@ -57,6 +57,8 @@ fn fault(node: &Node, problem: NodeProblem) -> Symptom {
         view::DISK_PRESSURE => ProblemKind::DiskPressure,
         _ => ProblemKind::NodeFault,
     };
-    let (part, since) = (problem.summary.clone(), problem.since);
+    // A host can have several faults in its packet filter, and each needs its own repair.
+    let is_filter = node.info.network.iter().flat_map(|network| &network.faults).any(|one| one.cause == problem.message);
+    let (part, since) = (if is_filter { &problem.message } else { &problem.summary }.clone(), problem.since);
     Symptom { part, since, ..Symptom::new(kind, subject(node), problem.summary, problem.message, problem.next_step) }
 }
