@@ -193,6 +193,20 @@ fn docker_exports_only_the_new_layer_of_a_large_image() {
     });
 }
 
+#[test]
+fn a_build_whose_snapshot_has_vanished_is_repeated() {
+    with_engine("image-repeat", Kind::Docker, async |station: &Workstation| {
+        let (script, fault) = (station.dir.join("engine"), station.dir.join("fault"));
+        let once =
+            "case \" $* \" in *' build '*) rm $dir/fault && echo failed to prepare extraction snapshot >&2 && exit 1 ;; esac";
+        fs::write(&script, fs::read_to_string(&script).unwrap().replace("exec env", &format!("{once}\nexec env"))).unwrap();
+        fs::write(&fault, "").unwrap();
+        station.write("code", "1");
+        assert_eq!(station.deploy(&station.options("COPY code /")).await.sent_layers, 2);
+        assert!(!fault.exists());
+    });
+}
+
 #[tokio::test]
 async fn a_missing_program_is_named() {
     let error = Engine::with_program("absent-engine").await.unwrap_err();

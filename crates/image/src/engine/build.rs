@@ -59,7 +59,18 @@ impl Engine {
         self.run_build(&again, &flags.iter().map(OsStr::new).collect::<Vec<_>>(), reporter).await
     }
 
+    /// The containerd store of Docker can delete a parent snapshot while it unpacks the new image. The next attempt has all
+    /// steps in its cache, and unpacks them again.
     async fn run_build(&self, build: &Build, arguments: &[&OsStr], reporter: &Reporter) -> Result<()> {
+        match self.attempt_build(build, arguments, reporter).await {
+            Err(Error::Build { output }) if output.contains("failed to prepare extraction snapshot") => {
+                self.attempt_build(build, arguments, reporter).await
+            }
+            result => result,
+        }
+    }
+
+    async fn attempt_build(&self, build: &Build, arguments: &[&OsStr], reporter: &Reporter) -> Result<()> {
         let mut command = self.command();
         build.configure(self.builder, &mut command)?;
         command.args(arguments).arg("--").arg(&build.context);
