@@ -82,6 +82,17 @@ fn an_update_keeps_the_node_of_a_folder_also_after_a_deletion() {
     world.create(with_folder(1, "v3"));
     world.run_for(5);
     assert_eq!(world.data(), data);
+    let namespace = world.deployment(world.db()).spec.namespace.clone();
+    for id in world.state.deployments().map(|one| one.id).collect::<Vec<_>>() {
+        world.delete(id);
+    }
+    world.run_for(5);
+    let homes: Vec<_> = world.state.slot_homes().cloned().collect();
+    world.apply(Command::DeleteNamespace { name: namespace.clone() });
+    assert!(world.state.namespace(&namespace).is_none() && !homes.is_empty() && world.state.slot_homes().eq(&homes));
+    world.create(with_folder(1, "v4"));
+    world.run_for(5);
+    assert_eq!(world.data(), data);
 }
 
 #[test]

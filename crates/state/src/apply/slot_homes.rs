@@ -262,8 +262,11 @@ impl Tx<'_> {
         }
     }
 
+    /// Host folders also outlive their namespace. Below cluster version 6, an older control node deletes their homes.
     pub(super) fn forget_homes_in(&mut self, namespace: &Name) {
-        self.delete_homes(self.homes_of_deleted_workers(|home| home.namespace == *namespace));
+        if !self.state.has(Feature::VolumeLineage) {
+            self.delete_homes(self.homes_of_deleted_workers(|home| home.namespace == *namespace));
+        }
     }
 
     /// A deleted worker that is applied again must not wait for a node that an operator has removed since then.

@@ -14,7 +14,7 @@ use crate::commands::resource::StopTimeout;
 use crate::commands::stop_order;
 use crate::commands::token::confirm;
 use crate::error::CliError;
-use crate::output::{print_data, print_note, print_warning};
+use crate::output::{print_data, print_note};
 use crate::text::first_names;
 use crate::time::format_time;
 
@@ -49,7 +49,7 @@ pub(super) async fn delete(client: &Client, namespace: &str, yes: bool, stopping
     }
     let workers = deployments.iter().filter(|one| one.kind == Kind::Worker);
     describe_anonymous(client, workers).await?.iter().for_each(|line| print_note(line));
-    deployments.iter().flat_map(describe_folders).collect::<BTreeSet<_>>().iter().for_each(|line| print_warning(line));
+    deployments.iter().flat_map(describe_folders).collect::<BTreeSet<_>>().iter().for_each(|line| print_note(line));
     if !yes && !confirm(&format!("delete namespace {namespace} with all its contents, including named and anonymous volumes?"))? {
         return Ok(false);
     }
@@ -97,9 +97,7 @@ fn describe_folders(one: &Deployment) -> impl Iterator<Item = String> {
     let folders = one.volumes.iter().filter(|mount| mount.kind == VolumeKind::Bind && mount.permission == Permission::ReadWrite);
     folders.map(move |mount| {
         let (path, name) = (&mount.source, &one.name);
-        format!(
-            "the folder {path} of {name} stays on {place}, but ring forgets that; set placement.nodes before you apply it again"
-        )
+        format!("  host folder {path} of {name}: stays on {place}")
     })
 }
 
