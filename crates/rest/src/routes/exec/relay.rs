@@ -1,6 +1,6 @@
 //! Relays one exec session between the WebSocket of the client and the session of the agent.
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use axum::extract::ws::{CloseFrame, Message, WebSocket, close_code};
@@ -55,17 +55,18 @@ impl From<ApiError> for ExecEnd {
 }
 
 /// Flow control for both directions.
-struct FlowControl {
+struct FlowControl<'a> {
     /// Number of input messages that the client may still send.
     input: AtomicU32,
     /// Number of output messages that the client has not confirmed.
     output: AtomicU32,
+    input_bytes: &'a AtomicU64,
 }
 
 impl ExecRelay {
     /// Relays messages until one side ends. Then the agent stops the command if it still runs.
     pub(in crate::routes) async fn run(self, socket: WebSocket, started: Started) {
-        self.run_with(socket, started, std::future::pending(), std::future::ready).await;
+        self.run_with(socket, started, &AtomicU64::new(0), std::future::pending(), std::future::ready).await;
     }
 
     /// `abort` ends the session early. `finish` gets the last message, or None without a client, and can replace it.
@@ -73,6 +74,7 @@ impl ExecRelay {
         self,
         socket: WebSocket,
         started: Started,
+        input_bytes: &AtomicU64,
         abort: impl Future<Output = ApiError>,
         finish: impl FnOnce(Option<Control>) -> F,
     ) {
@@ -84,7 +86,7 @@ impl ExecRelay {
             output_window: takes,
             failure,
         } = self;
-        let counts = FlowControl { input: AtomicU32::new(input_window), output: AtomicU32::new(0) };
+        let counts = FlowControl { input: AtomicU32::new(input_window), output: AtomicU32::new(0), input_bytes };
         let (mut sink, mut stream) = socket.split();
         let end = tokio::select! {
             // The order matters: the client gets the cause, not a consequence of it.
@@ -130,7 +132,7 @@ async fn send_output(
     sink: &mut SplitSink<WebSocket, Message>,
     mut events: ExecEvents,
     input: &ExecSender,
-    counts: &FlowControl,
+    counts: &FlowControl<'_>,
     (started, counted): (Started, bool),
 ) -> ExecEnd {
     let mut pings = interval(PING_INTERVAL);
@@ -158,13 +160,13 @@ async fn send_output(
     }
 }
 
-fn next_message(event: Option<Result<Output, AgentRequestError>>, counts: &FlowControl) -> Result<Message, ExecEnd> {
+fn next_message(event: Option<Result<Output, AgentRequestError>>, counts: &FlowControl<'_>) -> Result<Message, ExecEnd> {
     let missing_exit = || AgentRequestError::Interrupted("its node did not report the exit code".to_owned());
     to_message(event.unwrap_or_else(|| Err(missing_exit())).map_err(ExecEnd::Interrupted)?, counts)
 }
 
 /// The message for an event. An exit code ends the session.
-fn to_message(event: Output, counts: &FlowControl) -> Result<Message, ExecEnd> {
+fn to_message(event: Output, counts: &FlowControl<'_>) -> Result<Message, ExecEnd> {
     let output = |frame| {
         counts.output.fetch_add(1, Ordering::Relaxed);
         Ok(binary(frame))
@@ -184,7 +186,12 @@ fn to_message(event: Output, counts: &FlowControl) -> Result<Message, ExecEnd> {
 }
 
 /// Relays input from the client until it disconnects.
-async fn receive_input(stream: &mut SplitStream<WebSocket>, input: &ExecSender, counts: &FlowControl, counted: bool) -> ExecEnd {
+async fn receive_input(
+    stream: &mut SplitStream<WebSocket>,
+    input: &ExecSender,
+    counts: &FlowControl<'_>,
+    counted: bool,
+) -> ExecEnd {
     loop {
         let Ok(Some(Ok(message))) = timeout(CLIENT_TIMEOUT, stream.next()).await else { return ExecEnd::Disconnected };
         let bytes = match message {
@@ -203,10 +210,11 @@ async fn receive_input(stream: &mut SplitStream<WebSocket>, input: &ExecSender, 
     }
 }
 
-async fn handle_frame(frame: Frame, input: &ExecSender, counts: &FlowControl, counted: bool) -> Result<(), ExecEnd> {
+async fn handle_frame(frame: Frame, input: &ExecSender, counts: &FlowControl<'_>, counted: bool) -> Result<(), ExecEnd> {
     let given = match frame {
         Frame::Stdin(bytes) => {
             subtract(&counts.input, 1).ok_or_else(|| protocol_error("more input than the window of the command allows"))?;
+            counts.input_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
             input.send(Input::Data(bytes.into())).await
         }
         Frame::Control(Control::Resize(size)) => {

@@ -1,5 +1,7 @@
 //! Exports and imports tar archives with the protocol of commands, whose last message tells a success from a broken connection.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use axum::extract::State as Shared;
 use axum::extract::ws::WebSocketUpgrade;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
@@ -10,7 +12,7 @@ use ring_api::problem::Problem;
 use ring_api::{model, query};
 use ring_proto::agent::v1::volume_stream::{Export, Work};
 use ring_proto::agent::v1::{ExecStart, NewData};
-use ring_state::{AuditObject, RefusalReason, Reply, State, TransferCommand, TransferWork};
+use ring_state::{AuditObject, RefusalReason, Reply, State, TransferCommand, TransferProgress, TransferWork};
 use ring_types::{Feature, InstanceId, NodeId, RequestId, RuntimeKind, TransferId, TransferPhase, VolumeId};
 use ring_volumes::{IMPORT_REPORT_INTERVAL, new_data, stream_request, volume_data};
 use utoipa_axum::router::UtoipaMethodRouter;
@@ -101,11 +103,13 @@ async fn import_volume(
         (transfer.id, stream_request(volume, Work::Import(NewData { runtime: runtime.to_string(), disk_bytes: 0 })));
     let opened = open(&app, &state, authorization, node, start, &format!("import volume '{namespace}/{name}'")).await;
     if opened.is_err() {
-        finish_import(&app, id, None).await;
+        finish_import(&app, id, &AtomicU64::new(0), None).await;
     }
     let (relay, started) = opened?;
     Ok(limited(upgrade).on_upgrade(move |socket| async move {
-        Box::pin(relay.run_with(socket, started, report_import(&app, id), |last| finish_import(&app, id, last))).await;
+        let bytes = &AtomicU64::new(0);
+        let (reports, finish) = (report_import(&app, id, bytes), |last| finish_import(&app, id, bytes, last));
+        Box::pin(relay.run_with(socket, started, bytes, reports, finish)).await;
     }))
 }
 
@@ -138,10 +142,10 @@ async fn open(
 }
 
 /// Tells the leader that the upload still runs. Returns when the import was cancelled.
-async fn report_import(app: &App, id: TransferId) -> ApiError {
+async fn report_import(app: &App, id: TransferId, bytes: &AtomicU64) -> ApiError {
     loop {
         tokio::time::sleep(IMPORT_REPORT_INTERVAL).await;
-        if let Err(error) = step(app, RequestId::NONE, TransferCommand::Report { id, progress: Default::default() }).await
+        if let Err(error) = report_size(app, id, bytes).await
             && error.is_rejected_by_log()
         {
             return error;
@@ -149,9 +153,16 @@ async fn report_import(app: &App, id: TransferId) -> ApiError {
     }
 }
 
+async fn report_size(app: &App, id: TransferId, bytes: &AtomicU64) -> Result<()> {
+    let progress = TransferProgress { bytes: bytes.load(Ordering::Relaxed), ..TransferProgress::default() };
+    step(app, RequestId::NONE, TransferCommand::Report { id, progress }).await
+}
+
 /// The client gets the exit code only after the volume exists.
-async fn finish_import(app: &App, id: TransferId, mut last: Option<Control>) -> Option<Control> {
+async fn finish_import(app: &App, id: TransferId, bytes: &AtomicU64, mut last: Option<Control>) -> Option<Control> {
     if last == Some(Control::ExitCode(0)) {
+        // The size is only for display, so its failure does not fail the import.
+        let _ = report_size(app, id, bytes).await;
         match step(app, ring_ca::ids::random_request_id(), TransferCommand::Advance { id, phase: TransferPhase::Succeeded }).await
         {
             Ok(()) => return last,
