@@ -4,13 +4,12 @@ use crate::error::CliError;
 use crate::suggest::closest_name;
 use ring_types::InstanceId;
 
-/// Length of a short instance id. `-c` accepts it.
-pub(crate) const SHORT_ID: usize = 4;
-
-/// The last characters of an instance id. Its beginning is the creation time, which several instances can share.
-pub(crate) fn id_end(id: InstanceId, length: usize) -> String {
-    let id = id.0.simple().to_string();
-    id.get(id.len().saturating_sub(length)..).unwrap_or(&id).to_owned()
+/// The last characters of an instance id, as in its host name and the dashboard. `-c` accepts them.
+///
+/// The beginning is the creation time, which several instances can share.
+pub(crate) fn short_id(id: InstanceId) -> String {
+    let mut id = id.to_string();
+    id.split_off(id.len() - 8)
 }
 
 /// An object that a user can name on the command line.

@@ -42,7 +42,7 @@ fn a_search_in_a_namespace_labels_each_line() {
     let found = || events(&[line("web", 1, "one"), line("db", 2, "two"), end(2, true)]);
     let (ran, request) = logs("-n shop --all --grep o --timestamps", found);
     assert_eq!(request, "GET /namespaces/shop/logs?all=true&grep=o");
-    let expected = "web/0001 h1 | 2026-04-12T13:20:00.000Z one\ndb/0002 h1 | 2026-04-12T13:20:00.000Z two\n";
+    let expected = "web/00000001 h1 | 2026-04-12T13:20:00.000Z one\ndb/00000002 h1 | 2026-04-12T13:20:00.000Z two\n";
     assert_eq!((ran.code, ran.out.as_str(), ran.err.as_str()), (0, expected, ""));
     assert_eq!(logs("-n shop --raw", found).0.out, "one\ntwo\n");
 }

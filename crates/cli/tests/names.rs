@@ -97,5 +97,5 @@ fn logs_continue_with_the_successor_of_a_deleted_deployment() {
     });
     let ran = Home::new().run(&stub.address, &["deployment", "logs", ID, "--follow"]);
     // The first line has no label, because only one instance was known at that time.
-    assert_eq!((ran.code, ran.out.as_str()), (0, "line 1\nweb/0002 host-1 | line 2\n"), "{}", ran.err);
+    assert_eq!((ran.code, ran.out.as_str()), (0, "line 1\nweb/00000002 host-1 | line 2\n"), "{}", ran.err);
 }

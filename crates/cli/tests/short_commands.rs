@@ -88,7 +88,7 @@ fn short_commands_do_the_same_as_long_ones() {
     let ran = home.run(&stub.address, &["ps"]);
     let lines: Vec<Vec<_>> = ran.out.lines().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!(lines[0], ["Name", "Status", "Ready", "Instance", "Node", "Started", "Image"], "{}", ran.err);
-    assert_eq!(lines[1], ["shop/web", "running", "2/2", "0001", "host-1", "-", "web:1"]);
+    assert_eq!(lines[1], ["shop/web", "running", "2/2", "00000001", "host-1", "-", "web:1"]);
     let ran = home.run(&stub.address, &["ps", "-o", "json"]);
     assert_eq!(serde_json::from_str::<Value>(&ran.out).unwrap()[0]["instances"][0]["node"], "host-1");
     let ran = home.run(&stub.address, &["logs", "-n", "other", "web"]);

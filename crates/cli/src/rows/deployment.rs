@@ -11,7 +11,7 @@ use super::canary::canary_summary;
 use crate::error::CliError;
 use crate::format::Format;
 use crate::output::{Cell, ObjectView, Row, TerminalInfo, View};
-use crate::resolve::Named;
+use crate::resolve::{Named, short_id};
 use crate::text::in_words;
 
 /// All fields of a deployment. Formats for people show [`status_word`] as its status.
@@ -238,7 +238,7 @@ impl Row for DeploymentEvent {
             self.level.as_str().into(),
             self.kind.as_str().into(),
             self.node.as_deref().unwrap_or_default().into(),
-            self.instance.map(|id| id.to_string()).unwrap_or_default().into(),
+            self.instance.map(short_id).unwrap_or_default().into(),
             Cell::keep_start(self.message.as_str()),
         ]
     }
@@ -260,7 +260,7 @@ impl Row for HealthCheckResult {
     fn cells(&self) -> Vec<Cell> {
         vec![
             self.node.as_str().into(),
-            Cell::id(self.instance),
+            short_id(self.instance).into(),
             self.check.map(|check| check.to_string()).unwrap_or_default().into(),
             self.check_type.as_deref().unwrap_or_default().into(),
             Cell::status(self.status.as_str()),

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::deployment::{reason_and_conditions, replicas, short_image, status};
 use crate::output::{Cell, Row};
-use crate::resolve::{Named, SHORT_ID, id_end};
+use crate::resolve::{Named, short_id};
 use crate::text::in_words;
 
 /// An instance with its deployment.
@@ -41,7 +41,7 @@ impl Row for InstanceRow<'_> {
             deployment.full_name().into(),
             instance.map_or_else(|| status(deployment), |instance| instance_status(deployment, instance)),
             ready(deployment, instance).into(),
-            instance.map(|instance| id_end(instance.id, SHORT_ID)).unwrap_or_default().into(),
+            instance.map(|instance| short_id(instance.id)).unwrap_or_default().into(),
             instance.and_then(|instance| instance.node.as_deref()).unwrap_or_default().into(),
             Cell::time(instance.and_then(|instance| instance.started_at)),
             Cell::keep_end(short_image(&deployment.image)),
@@ -117,7 +117,7 @@ mod tests {
     fn an_instance_shows_its_own_state() {
         let worker = worker();
         let first = shown(&worker, Some(0));
-        assert_eq!(first[..5], ["production/api", "running", "2/3", "0022", "host-1"]);
+        assert_eq!(first[..5], ["production/api", "running", "2/3", "00000022", "host-1"]);
         assert_eq!(first[11], "");
         let second = shown(&worker, Some(1));
         assert_eq!((second[1].as_str(), second[11].as_str()), ("not ready", "http check fails: HTTP 503"));

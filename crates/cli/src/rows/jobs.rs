@@ -5,7 +5,7 @@ use ring_types::DeploymentStatus;
 
 use super::instance::exit_text;
 use crate::output::{Cell, Row};
-use crate::resolve::{Named, SHORT_ID, id_end, named};
+use crate::resolve::{Named, named, short_id};
 use crate::text::in_words;
 use crate::time::{format_age, format_duration, format_time, now};
 
@@ -81,7 +81,7 @@ impl Row for JobIndex {
             exit.map(|exit| exit.reason.as_deref().map_or_else(|| exit_text(exit), in_words)).unwrap_or_default().into(),
             duration.map(format_duration).unwrap_or_default().into(),
             self.node.as_deref().unwrap_or_default().into(),
-            self.instance_id.map(|id| id_end(id, SHORT_ID)).unwrap_or_default().into(),
+            self.instance_id.map(short_id).unwrap_or_default().into(),
         ]
     }
 

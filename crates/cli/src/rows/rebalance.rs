@@ -3,6 +3,7 @@
 use ring_api::model::{Move, MoveState};
 
 use crate::output::{Cell, Row};
+use crate::resolve::short_id;
 
 impl Row for Move {
     const COLUMNS: &'static [(&'static str, bool)] =
@@ -13,7 +14,7 @@ impl Row for Move {
         let state = self.state.as_str();
         vec![
             format!("{}/{}", self.namespace, self.name).into(),
-            Cell::id(self.instance),
+            short_id(self.instance).into(),
             self.from.as_str().into(),
             self.to.as_str().into(),
             if self.state == MoveState::Moved { Cell::good(state) } else { state.into() },

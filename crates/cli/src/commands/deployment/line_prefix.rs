@@ -1,16 +1,14 @@
-//! The label before each line of output, such as `web/1a2b host-1 |`.
+//! The label before each line of output, such as `web/1a2b3c4d host-1 |`.
 
 use owo_colors::{AnsiColors, OwoColorize};
 use ring_api::model::LogLine;
 use ring_types::InstanceId;
 
-use crate::resolve::{SHORT_ID, id_end};
+use crate::resolve::short_id;
 
 /// Colours of the instances, in the order of their first lines.
 const COLOURS: [AnsiColors; 6] =
     [AnsiColors::Cyan, AnsiColors::Yellow, AnsiColors::Green, AnsiColors::Magenta, AnsiColors::Blue, AnsiColors::Red];
-/// Length of the id if the short ones of two instances are equal.
-const LONG_ID: usize = 8;
 
 /// Creates the labels. With a single instance, lines have no label.
 pub(super) struct LinePrefix {
@@ -50,10 +48,7 @@ impl LinePrefix {
         if let Some(known) = self.seen.iter().position(|(id, _)| *id == line.instance) {
             return known;
         }
-        let label =
-            |length: usize| format!("{}/{} {}", self.name, id_end(line.instance, length), line.node).trim_end().to_owned();
-        let is_ambiguous = self.seen.iter().any(|(id, _)| id_end(*id, SHORT_ID) == id_end(line.instance, SHORT_ID));
-        let label = label(if is_ambiguous { LONG_ID } else { SHORT_ID });
+        let label = format!("{}/{} {}", self.name, short_id(line.instance), line.node).trim_end().to_owned();
         self.width = self.width.max(label.chars().count());
         self.seen.push((line.instance, label));
         self.seen.len() - 1
@@ -83,20 +78,13 @@ mod tests {
     fn lines_have_no_prefix_until_a_second_instance_appears() {
         let mut margin = LinePrefix::new("web", false, false);
         assert_eq!(margin.for_line(&line(0x1a2b, "host-1")), "");
-        assert_eq!(margin.for_line(&line(0x3c4d, "host-10")), "web/3c4d host-10 | ");
-        assert_eq!(margin.for_line(&line(0x1a2b, "host-1")), "web/1a2b host-1  | ");
-    }
-
-    #[test]
-    fn ambiguous_id_suffixes_are_extended() {
-        let mut margin = LinePrefix::new("web", true, false);
-        assert_eq!(margin.for_line(&line(0x1111_1a2b, "h")), "web/1a2b h | ");
-        assert_eq!(margin.for_line(&line(0x2222_1a2b, "h")), "web/22221a2b h | ");
+        assert_eq!(margin.for_line(&line(0x3c4d, "host-10")), "web/00003c4d host-10 | ");
+        assert_eq!(margin.for_line(&line(0x1a2b, "host-1")), "web/00001a2b host-1  | ");
     }
 
     #[test]
     fn colour_is_only_before_the_line() {
         let mut margin = LinePrefix::new("web", true, true);
-        assert_eq!(margin.for_line(&line(0x1a2b, "h")), "\u{1b}[36mweb/1a2b h |\u{1b}[39m ");
+        assert_eq!(margin.for_line(&line(0x1a2b, "h")), "\u{1b}[36mweb/00001a2b h |\u{1b}[39m ");
     }
 }

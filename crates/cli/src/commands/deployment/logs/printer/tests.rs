@@ -37,14 +37,14 @@ fn parts_are_one_line_and_nothing_comes_between_them() {
 #[test]
 fn the_instance_prefix_is_printed_once_per_line() {
     let printer = Printer::new(Some(LinePrefix::new("web", true, false)), false);
-    assert_eq!(all(printer, ["a1+", "a2"].map(line)), b"web/0061 n | a1a2\n");
+    assert_eq!(all(printer, ["a1+", "a2"].map(line)), b"web/00000061 n | a1a2\n");
 }
 
 #[test]
 fn the_time_is_printed_once_per_line_after_the_prefix() {
     let printer = Printer::new(Some(LinePrefix::new("web", true, false)), false).with_timestamps(true);
     let lines = ["a1+", "a2"].map(|text| LogLine { timestamp: Some(ring_types::Timestamp(1500)), ..line(text) });
-    assert_eq!(all(printer, lines), b"web/0061 n | 1970-01-01T00:00:01.500Z a1a2\n");
+    assert_eq!(all(printer, lines), b"web/00000061 n | 1970-01-01T00:00:01.500Z a1a2\n");
 }
 
 #[test]
