@@ -86,6 +86,7 @@ fn a_crash_loop_sends_one_down_and_one_ok_through_an_election() {
     wait_alerts(&discord, "test/web", &["OK"]);
     assert_eq!(program.events().len(), 1, "{:?}", program.texts());
 
+    assert!(ring(&cluster, "deployment events test/web -l warning").contains("earlier version: exited with code 3"));
     let events = ring(&cluster, "events");
     let places =
         ["created by admin", "exited with code 3", "leads in place of", "restarted by admin"].map(|text| events.find(text));

@@ -73,6 +73,7 @@ fn a_healthy_worker_that_answers_500_shows_everywhere() {
     wait_alerts(&slack, "route shop.test/", &["DOWN"]);
     let status = ring(&cluster, "status");
     assert!(status.starts_with("DOWN  route shop.test/ fails"), "{status}");
+    assert!(ring(&cluster, "status test/web").contains("DOWN  route shop.test/"));
     assert!(cluster.get_from(0, "/metrics").unwrap().body.contains("subject=\"route/shop.test/\"} 1"));
     let found = ring(&cluster, status.split_once("next: ring ").unwrap().1.lines().next().unwrap());
     assert!(found.contains("GET shop.test/broken") && !found.contains("secret"), "{found}");
@@ -93,6 +94,9 @@ fn a_healthy_worker_that_answers_500_shows_everywhere() {
     for line in ["top --since 1h -o json", "events -o json", "logs -n other --requests", "logs -n test --requests"] {
         assert!(!stranger.line(line).unwrap().stdout.contains("web"), "{line}");
     }
+
+    let own = stranger.line("status --check").unwrap();
+    assert!(own.code == Some(0) && own.stdout.trim() == "No problems" && own.stderr.contains("cluster:read"), "{own:?}");
 
     ring(&cluster, "stop test/web");
     wait::until(IN_TIME, "the own page", || get(http, "/").ends_with("<h1>Back soon</h1>")).unwrap();

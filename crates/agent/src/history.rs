@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ring_proto::Message as _;
-use ring_proto::agent::v1::{UsagePoint, UsageQuery, UsageRecord, UsageSeries};
+use ring_proto::agent::v1::{UsageGap, UsagePoint, UsageQuery, UsageRecord, UsageSeries};
 use ring_types::Timestamp;
 use tokio::task::spawn_blocking;
 
@@ -19,6 +19,12 @@ pub(crate) use self::sampler::sample_periodically;
 const MINUTE_MS: i64 = 60_000;
 /// A message above 4 MiB would end the session.
 const MAX_ANSWER_BYTES: usize = 3 << 20;
+
+/// Each element of [`UsageRecord::series`] begins with it.
+const SERIES_TAG: &[u8] = &[0x0a];
+
+/// Points by namespace, name and time.
+type Sums = BTreeMap<String, BTreeMap<String, BTreeMap<i64, UsagePoint>>>;
 
 /// Namespace and name. Both are empty for the host.
 pub(crate) type SeriesKey = (String, String);
@@ -65,37 +71,61 @@ impl UsageHistory {
     }
 
     fn query(&self, query: &UsageQuery) -> UsageRecord {
-        let mut found = BTreeMap::<SeriesKey, BTreeMap<i64, UsagePoint>>::new();
-        let mut add = |key: SeriesKey, point: &UsagePoint| {
-            let created = if query.host { key.0.is_empty().then_some(i64::MIN) } else { query.namespaces.get(&key.0).copied() };
-            let is_named = query.name.is_empty() || query.name == key.1;
-            if is_named && created.is_some_and(|at| at <= point.at_ms) && (query.since_ms..query.until_ms).contains(&point.at_ms)
-            {
-                let at_ms = point.at_ms - (point.at_ms - query.since_ms) % query.step_ms.max(MINUTE_MS);
-                found
-                    .entry(key)
-                    .or_default()
-                    .entry(at_ms)
-                    .or_insert_with(|| UsagePoint { at_ms, ..UsagePoint::default() })
-                    .extend(point);
+        let mut found = Sums::new();
+        let (files, mut series) = (lock(&self.files), UsageSeries::default());
+        let (mut previous, mut gap) = (None, None::<UsageGap>);
+        let mut note_time = |at_ms: i64| {
+            let until_ms = at_ms - at_ms.rem_euclid(MINUTE_MS);
+            let since_ms = previous.replace(until_ms + MINUTE_MS).unwrap_or(until_ms);
+            let longest = gap.map_or(0, |gap| gap.until_ms - gap.since_ms);
+            if until_ms - since_ms > longest && since_ms < query.until_ms && until_ms > query.since_ms {
+                gap = Some(UsageGap { since_ms, until_ms });
             }
         };
-        let files = lock(&self.files);
-        files.read(query.since_ms..query.until_ms, |bytes| {
-            for series in UsageRecord::decode(bytes).unwrap_or_default().series {
-                if let Some(point) = series.points.first() {
-                    add((series.namespace, series.name), point);
+        // A week has a million series, so they share one buffer.
+        files.read(query.since_ms..query.until_ms, |mut record| {
+            while let Some(rest) = record.strip_prefix(SERIES_TAG) {
+                record = rest;
+                series.clear();
+                if series.merge_length_delimited(&mut record).is_err() {
+                    return;
+                }
+                for point in &series.points {
+                    note_time(point.at_ms);
+                    add_selected(&mut found, query, (&series.namespace, &series.name), point);
                 }
             }
         });
-        lock(&self.recent).iter().for_each(|((_, key), point)| add(key.clone(), point));
+        for ((_, key), point) in &*lock(&self.recent) {
+            note_time(point.at_ms);
+            add_selected(&mut found, query, (&key.0, &key.1), point);
+        }
         drop(files);
-        let series = found.into_iter().map(|((namespace, name), points)| UsageSeries {
-            namespace,
-            name,
-            points: points.into_values().collect(),
+        let series = found.into_iter().flat_map(|(namespace, names)| {
+            names.into_iter().map(move |(name, points)| UsageSeries {
+                namespace: namespace.clone(),
+                name,
+                points: points.into_values().collect(),
+            })
         });
-        UsageRecord { series: series.collect() }
+        UsageRecord { series: series.collect(), gap }
+    }
+}
+
+fn add_selected(found: &mut Sums, query: &UsageQuery, (namespace, name): (&str, &str), point: &UsagePoint) {
+    if (!query.name.is_empty() && query.name != name) || !(query.since_ms..query.until_ms).contains(&point.at_ms) {
+        return;
+    }
+    let created = if query.host { namespace.is_empty().then_some(i64::MIN) } else { query.namespaces.get(namespace).copied() };
+    if created.is_some_and(|at| at <= point.at_ms) {
+        let at_ms = point.at_ms - (point.at_ms - query.since_ms) % query.step_ms.max(MINUTE_MS);
+        let add = |points: &mut BTreeMap<i64, UsagePoint>| {
+            points.entry(at_ms).or_insert_with(|| UsagePoint { at_ms, ..UsagePoint::default() }).extend(point);
+        };
+        match found.get_mut(namespace).and_then(|names| names.get_mut(name)) {
+            Some(points) => add(points),
+            None => add(found.entry(namespace.to_owned()).or_default().entry(name.to_owned()).or_default()),
+        }
     }
 }
 

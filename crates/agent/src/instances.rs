@@ -167,6 +167,12 @@ impl Instances {
         }
     }
 
+    pub(crate) fn report_memory_kills(&self, instance: InstanceId, count: u32) {
+        if let Some(known) = self.state().entries.get(&instance) {
+            known.mailbox.put(|update| update.memory_kills = count);
+        }
+    }
+
     /// Forwards a hint of a runtime.
     pub(crate) fn hint(&self, kind: RuntimeKind, hint: Hint) {
         let state = self.state();

@@ -60,6 +60,8 @@ pub(crate) struct InstanceUpdate {
     pub(crate) health: Option<Health>,
     /// The process has certainly ended.
     pub(crate) process_ended: bool,
+    /// See [`ring_state::InstanceReport::memory_kills`].
+    pub(crate) memory_kills: u32,
     /// The progress of a shutdown of the host.
     pub(crate) shutdown: Shutdown,
     /// The runtime may have a new state for the instance.

@@ -129,6 +129,7 @@ fn merge_earlier(report: &mut InstanceReport, earlier: InstanceReport) {
         obstacle,
         pull: _,
         interruption,
+        memory_kills,
     } = earlier;
     report.state = report.state.max(state);
     report.address = report.address.take().or(address);
@@ -137,6 +138,7 @@ fn merge_earlier(report: &mut InstanceReport, earlier: InstanceReport) {
     report.exit = report.exit.take().or(exit);
     report.obstacle = report.obstacle.or(obstacle);
     report.interruption = report.interruption.or(interruption);
+    report.memory_kills = report.memory_kills.max(memory_kills);
     report.health = report.health.take().or(health);
     report.process_ended |= process_ended && report.state == InstanceState::Running;
     if report.volumes.is_empty() {

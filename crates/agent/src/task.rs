@@ -196,6 +196,7 @@ impl InstanceTask {
         self.run_state.committed_state = self.run_state.committed_state.max(update.acknowledged);
         self.run_state.health = update.health.or(self.run_state.health.take());
         self.run_state.process_ended |= update.process_ended;
+        self.run_state.memory_kills = self.run_state.memory_kills.max(update.memory_kills);
         self.run_state.shutdown = self.run_state.shutdown.max(update.shutdown);
         if update.inspect {
             self.run_state.has_changed = !self.is_job();

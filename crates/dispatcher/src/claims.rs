@@ -89,6 +89,9 @@ fn downgrade_report(level: ClusterVersion, report: &mut InstanceReport) {
     if let Some(health) = report.health.as_mut().filter(|_| !level.has(Feature::Evidence)) {
         health.unproven = None;
     }
+    if !level.has(Feature::Problems) {
+        report.memory_kills = 0;
+    }
     if !level.has(Feature::Interruptions) {
         report.drop_interruption();
     }

@@ -44,7 +44,7 @@ message! {
     Backend => Backend { instance, address, protocol, proxy_protocol, tls }
     ServedCertificate => ServedCertificate { host, pem }
     IngressStatus => IngressStatus { listening, problems, connections, routes }
-    RouteMetrics => RouteMetrics { route, requests, responses, errors, active, latency, latency_micros }
+    RouteMetrics => RouteMetrics { route, requests, responses, errors, active, latency, latency_micros, abandoned }
     TrafficReport => TrafficReport { canaries, period }
     CanaryCounts => CanaryCounts { deployment, series, stable, canary }
     Outcomes => Outcomes { answered, server_errors, failed_connections }

@@ -41,7 +41,7 @@ message! {
     Instance => Instance {
         id, deployment, slot, attempt, node, claim, generation, goal, state, address, image_digest, created_at, started_at, exit,
         stop_cause, health, ready_at, running_since, moving, restarts, start_failures, hold, prepared, gpus, version,
-        network_address, volumes, process_ended, stop_requested_at, obstacle, pull, interruption, host_suffix,
+        network_address, volumes, process_ended, stop_requested_at, obstacle, pull, interruption, host_suffix, memory_kills,
     }
     Migration => Move { to, order, until, begun }
     Node => Node {

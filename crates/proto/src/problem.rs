@@ -14,7 +14,7 @@ message! {
 oneof! {
     ProblemChange => ProblemChange in problem_change {
         values { Put }
-        records { End { key }, Announce { key, text, previous }, Resolve { key, text } }
+        records { End { key, at }, Announce { key, text, previous }, Resolve { key, text } }
         tuples {}
     }
 }
@@ -33,7 +33,7 @@ enumeration! {
         RouteErrors, RouteSlow, RouteBroken, CertificateInvalid, CertificateExpiring, NodeDown, RuntimeDown, RuntimeUnusable,
         NetworkBlocked, DiskPressure, NodeFault, NodeOverloaded, ControlNodeDown, IngressDown, IngressFault, DataMissing,
         BackupFailed, BackupHung, RetentionShortens, ImageMissing, WebhookFailing, HeartbeatFailing, Drill, TooMany,
-        UpdateStuck,
+        UpdateStuck, BackupUnverified,
     }
     SubjectKind => SubjectKind {
         Deployment, Release, Route, Certificate, Volume, Image, Secret, Config, Node, ControlNode, BackupTarget, Webhook,

@@ -16,10 +16,12 @@ message! {
     Lineage => Lineage { content, since, reset_at, began_empty, successors, former_name, is_marked, is_outdated, restored_from }
     AcceptedRetention => AcceptedRetention { target, keep, pending, pending_until }
     SnapshotPlan => SnapshotPlan { schedule, keep }
-    BackupRecord => BackupRecord { target, success_at, attempt_at, error, checks, checked_at, is_late, is_damaged, newest }
+    BackupRecord => BackupRecord {
+        target, success_at, attempt_at, error, checks, checked_at, is_late, is_damaged, newest, is_unverified,
+    }
     Transfer => Transfer {
         id, namespace, work, volumes, node, phase, progress, stored, kept_as, has_leftovers, created_at, stopped_at, ended_at,
-        updated_at, version, keeps_lock,
+        updated_at, version, keeps_lock, is_unverified,
     }
     VolumeCopy => VolumeCopy { name, old, old_by_id, new }
     TransferProgress => TransferProgress { bytes, total, message, is_damage }
@@ -59,7 +61,7 @@ oneof! {
             Start { id, namespace, name, node, work },
             Advance { id, phase },
             Report { id, progress },
-            NoteStored { id, backup },
+            NoteStored { id, backup, is_unverified },
             Fail { id, message },
             NoteClean { id },
             Forget { id },

@@ -8,6 +8,7 @@ use std::task::Waker;
 use std::time::Instant;
 
 use http::StatusCode;
+use ring_types::ingress::SLOW_RESPONSE;
 use tokio::task::AbortHandle;
 
 use crate::access_log::LoggedRequest;
@@ -92,6 +93,12 @@ impl Exchange {
         self.status.set(Some(status));
         self.counters().respond(status, self.started.elapsed());
         self.count(if status.is_server_error() { Outcome::ServerError } else { Outcome::Answered });
+    }
+
+    /// During an upload, the client can be the slow side.
+    fn has_waited_long(&self) -> bool {
+        let is_sent = self.upload.bytes.get() == 0 || self.upload.is_done();
+        is_sent && !matches!(self.upload.progress.get(), Progress::Sender(_)) && self.started.elapsed() >= SLOW_RESPONSE
     }
 
     /// Counts the first outcome at each version. The retries of a single request could otherwise fail a canary.
@@ -217,6 +224,9 @@ impl Drop for Active {
         if !is_tcp && (self.status.get().is_none() || self.failure.get() == Some(Failure::BadBody)) {
             self.fail(Failure::Cancelled);
             self.client.count_cancel();
+            if self.status.get().is_none() && self.has_waited_long() {
+                self.counters().abandon();
+            }
         }
         if self.target.get().is_none() {
             self.counters().start();

@@ -12,6 +12,7 @@ pub(crate) struct Counters {
     started: AtomicU64,
     ended: AtomicU64,
     errors: AtomicU64,
+    abandoned: AtomicU64,
     responses: [AtomicU64; 5],
     latency: [AtomicU64; LATENCY_BUCKETS.len() + 1],
     latency_micros: AtomicU64,
@@ -29,6 +30,10 @@ impl Counters {
         let seconds = latency.as_secs_f64();
         self.latency[LATENCY_BUCKETS.iter().take_while(|bound| seconds > **bound).count()].fetch_add(1, Relaxed);
         self.latency_micros.fetch_add(latency.as_micros() as u64, Relaxed);
+    }
+
+    pub(crate) fn abandon(&self) {
+        self.abandoned.fetch_add(1, Relaxed);
     }
 
     pub(crate) fn end(&self, unanswered: bool) {
@@ -50,6 +55,7 @@ impl Counters {
             active: requests.saturating_sub(ended),
             latency: self.latency.iter().map(read).collect(),
             latency_micros: read(&self.latency_micros),
+            abandoned: read(&self.abandoned),
         })
     }
 
@@ -71,6 +77,7 @@ impl Counters {
             active: 0,
             latency: growth(&now.latency, &reported.latency),
             latency_micros: now.latency_micros.saturating_sub(reported.latency_micros),
+            abandoned: now.abandoned.saturating_sub(reported.abandoned),
         };
         *reported = now;
         Some(period)

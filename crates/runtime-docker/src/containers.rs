@@ -1,7 +1,7 @@
 //! Finds the containers of instances on an engine.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bollard::Docker;
@@ -45,6 +45,8 @@ pub(crate) struct Containers {
     /// Held while a stored image is loaded, by its digest.
     pub(crate) loads: Locks<String>,
     pub(crate) outages: SharedOutages,
+    /// See [`crate::process::group_pattern`].
+    pub(crate) group_pattern: OnceLock<(String, String)>,
 }
 
 /// The ids in both directions, so that an event needs no search through all containers.
@@ -75,6 +77,7 @@ impl Containers {
             client: Arc::new(Client::new(config.clone())),
             ids: Mutex::default(),
             unstarted: Mutex::default(),
+            group_pattern: OnceLock::new(),
             networks: Networks::default(),
             probe_cache: ProbeCache::default(),
             files: SecretFiles::new(config.files.clone()),

@@ -39,7 +39,17 @@ pub(crate) async fn wait_ended(identity: &str) {
 /// See [`ring_runtime::Runtime::load`].
 pub(crate) fn load(containers: &Containers, instance: InstanceId) -> Option<ring_runtime::Load> {
     let id = containers.cached_id(instance)?;
-    USUAL_GROUPS.iter().find_map(|group| ring_runtime_host::load::of_group(&group.replace("ID", &id)))
+    let seen = containers.group_pattern.get().map(|(before, after)| format!("{before}{id}{after}"));
+    let mut groups = seen.into_iter().chain(USUAL_GROUPS.iter().map(|group| group.replace("ID", &id)));
+    groups.find_map(|group| ring_runtime_host::load::of_group(&group))
+}
+
+/// The path of the control group of a running container, before and after its id. It is the same for all of an engine.
+pub(crate) fn group_pattern(container: &ContainerInspectResponse) -> Option<(String, String)> {
+    let groups = proc::cgroups(i32::try_from(container.state.as_ref()?.pid?).ok()?);
+    let path = groups.lines().find_map(|line| line.split_once(":memory:/").or_else(|| line.split_once("0::/")))?.1;
+    let (before, after) = path.split_once(container.id.as_deref()?)?;
+    Some((before.to_owned(), after.split('/').next()?.to_owned()))
 }
 
 /// See [`ring_runtime::Runtime::memory_users`].

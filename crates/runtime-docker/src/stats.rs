@@ -15,6 +15,9 @@ const ONCE: StatsOptions = StatsOptions { stream: false, one_shot: true };
 
 pub(crate) async fn stats(containers: &Containers, instance: InstanceId) -> Result<InstanceStats, RuntimeError> {
     let container = running(containers, instance).await?;
+    if let Some(pattern) = crate::process::group_pattern(&container) {
+        containers.group_pattern.get_or_init(|| pattern);
+    }
     let id = container.id.clone().unwrap_or_default();
     let response =
         containers.client.request(|docker| async move { docker.stats(&id, Some(ONCE)).boxed().next().await.transpose() });
@@ -45,6 +48,8 @@ fn convert(raw_stats: &ContainerStatsResponse, container: &ContainerInspectRespo
         block_read: block("read"),
         block_written: block("write"),
         processes: raw_stats.pids_stats.as_ref().and_then(|pids| pids.current),
+        // An engine does not tell them.
+        memory_kills: 0,
     }
 }
 
@@ -95,6 +100,7 @@ mod tests {
             block_read: Some(3),
             block_written: Some(4),
             processes: Some(2),
+            memory_kills: 0,
         };
         assert_eq!(told, expected);
     }

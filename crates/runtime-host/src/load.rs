@@ -14,12 +14,17 @@ pub fn of_group(group: &str) -> Option<Load> {
 
 fn unified(dir: &Path) -> Option<Load> {
     let memory = without_cache(number(dir, "memory.current")?, field(dir, "memory.stat", "inactive_file"));
-    Some(Load { cpu_time_us: field(dir, "cpu.stat", "usage_usec")?, memory })
+    Some(Load { cpu_time_us: field(dir, "cpu.stat", "usage_usec")?, memory, memory_kills: kills(dir, "memory.events") })
 }
 
 fn separate(memory: &Path, cpu: &Path) -> Option<Load> {
+    let memory_kills = kills(memory, "memory.oom_control");
     let memory = without_cache(number(memory, "memory.usage_in_bytes")?, field(memory, "memory.stat", "total_inactive_file"));
-    Some(Load { cpu_time_us: number(cpu, "cpuacct.usage")? / 1000, memory })
+    Some(Load { cpu_time_us: number(cpu, "cpuacct.usage")? / 1000, memory, memory_kills })
+}
+
+fn kills(dir: &Path, file: &str) -> u32 {
+    field(dir, file, "oom_kill").map_or(0, |count| count.try_into().unwrap_or(u32::MAX))
 }
 
 /// A cache that is larger than the usage belongs to another moment.

@@ -172,13 +172,14 @@ impl Cgroup {
         })
     }
 
-    /// Whether the kernel has killed one of the processes because of the memory limit.
-    pub(crate) fn oom_killed(&self) -> bool {
-        self.limited.iter().any(|(control, dir)| match control {
-            Controller::Memory => counter(&dir.join("memory.oom_control"), "oom_kill") > 0,
-            Controller::Unified => counter(&dir.join("memory.events"), "oom_kill") > 0,
-            Controller::Cpu => false,
-        })
+    /// The number of processes that the kernel has killed for memory.
+    pub(crate) fn memory_kills(&self) -> u32 {
+        let count = |(control, dir): &(Controller, PathBuf)| match control {
+            Controller::Memory => counter(&dir.join("memory.oom_control"), "oom_kill"),
+            Controller::Unified => counter(&dir.join("memory.events"), "oom_kill"),
+            Controller::Cpu => 0,
+        };
+        self.limited.iter().map(count).sum::<u64>().try_into().unwrap_or(u32::MAX)
     }
 
     /// Whether the group of cgroup v2 counts a kill, but has never reached its own limit.

@@ -129,7 +129,7 @@ async fn run(
     let finished_at = ring_runtime::now();
     orphans::kill_all(Pid::from_child(&child), cgroup.as_ref(), children).await;
     pumps.finish().await;
-    let oom = cgroup.as_ref().is_some_and(Cgroup::oom_killed);
+    let oom = cgroup.as_ref().is_some_and(|cgroup| cgroup.memory_kills() > 0);
     let host_memory = cgroup.as_ref().is_some_and(Cgroup::lacked_host_memory);
     // Both signals can arrive together, and the runtime learns of them only when this task yields.
     tokio::task::yield_now().await;

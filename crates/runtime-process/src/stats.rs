@@ -39,7 +39,8 @@ impl Shared {
         self.blocking(move |shared| {
             let limits = record::read::<Record>(&dir.record())?.map(|record| record.limits).unwrap_or_default();
             let used = process_usage(&dir)?;
-            let groups = shared.cgroups.of_stored(&dir).map(|cgroup| cgroup.usage()).unwrap_or_default();
+            let cgroup = shared.cgroups.of_stored(&dir);
+            let (groups, memory_kills) = cgroup.map(|cgroup| (cgroup.usage(), cgroup.memory_kills())).unwrap_or_default();
             let enforced = limits.memory.filter(|_| shared.cgroups.enforces(limits));
             Ok(InstanceStats {
                 at: ring_runtime::now(),
@@ -48,6 +49,7 @@ impl Shared {
                 memory_limit: enforced.map(Memory),
                 // Network and disk usage belong to the whole host.
                 processes: Some(used.threads),
+                memory_kills,
                 ..InstanceStats::default()
             })
         })

@@ -23,13 +23,22 @@ pub struct InstanceStats {
     pub block_written: Option<u64>,
     /// Number of processes and threads, if known.
     pub processes: Option<u64>,
+    /// Processes that the kernel has killed for memory since the start, as far as known.
+    pub memory_kills: u32,
 }
 
-/// The two values of [`InstanceStats`] that the history needs.
+/// The values of [`InstanceStats`] that the history needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Load {
     pub cpu_time_us: u64,
     pub memory: Memory,
+    pub memory_kills: u32,
+}
+
+impl From<InstanceStats> for Load {
+    fn from(InstanceStats { cpu_time_us, memory, memory_kills, .. }: InstanceStats) -> Self {
+        Self { cpu_time_us, memory, memory_kills }
+    }
 }
 
 /// A running instance on a host that lacks memory.

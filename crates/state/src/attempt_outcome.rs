@@ -135,6 +135,7 @@ mod tests {
             obstacle: None,
             pull: None,
             interruption: None,
+            memory_kills: 0,
             host_suffix: None,
         }
     }

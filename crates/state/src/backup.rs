@@ -57,6 +57,8 @@ pub struct BackupRecord {
     pub is_late: bool,
     /// Id of the last stored backup. Requires cluster version 6.
     pub newest: Option<String>,
+    /// See [`crate::Transfer::is_unverified`].
+    pub is_unverified: bool,
 }
 
 impl BackupRecord {

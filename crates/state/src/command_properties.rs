@@ -233,7 +233,8 @@ impl TransferCommand {
         };
         let feature = match self {
             Self::Report { progress, .. } if progress.is_damage.is_some() => Feature::TypedCauses,
-            Self::Start {
+            Self::NoteStored { is_unverified: true, .. }
+            | Self::Start {
                 work:
                     TransferWork::Adopt { .. }
                     | TransferWork::Restore { origin_namespace: Some(_), .. }

@@ -100,7 +100,7 @@ pub use object::{
 pub use outage::{LostRuntime, RuntimeOutage};
 pub use parallel::IndexProgress;
 pub use placement::{PlacementFailure, PlacementNote, RejectedNodes, RejectionReason};
-pub use problem::{Problem, ProblemChange, ProblemCommand, Silence, Subject, Symptom};
+pub use problem::{Problem, ProblemChange, ProblemCommand, Silence, Subject, Symptom, rounded};
 pub use refusal::{Explanation, Refusal, RefusalCode, RefusalReason};
 pub use remains::{DeletedVolume, Remains, RemovedNode};
 pub use reply::{AppliedEntry, ClaimOutcome, DeploymentChange, DeploymentOutcome, Reply};

@@ -221,6 +221,8 @@ pub struct Instance {
     pub pull: Option<Box<PullProgress>>,
     /// See [`crate::InstanceReport::interruption`].
     pub interruption: Option<Interruption>,
+    /// See [`crate::InstanceReport::memory_kills`].
+    pub memory_kills: u32,
     /// The instance has the host name of its slot. Requires cluster version 6.
     pub host_suffix: Option<HostSuffix>,
     /// Index of the log entry that last changed the object.

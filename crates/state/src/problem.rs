@@ -131,6 +131,19 @@ impl Problem {
     }
 }
 
+/// A duration as alerts and the timeline show it.
+pub fn rounded(span: Span) -> Span {
+    let unit = [3_600_000, 60_000].into_iter().find(|unit| span.0 >= 3 * unit).unwrap_or(1000);
+    Span(span.0 / unit * unit)
+}
+
+impl Deployment {
+    /// Clients outside the cluster expect it to run, so even exit code 0 is an outage.
+    pub fn is_published(&self) -> bool {
+        !self.spec.routes.is_empty() || !self.spec.ports.is_empty()
+    }
+}
+
 /// Holds back new alerts. Requires cluster version 6.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Silence {
@@ -147,18 +160,13 @@ pub enum ProblemChange {
     Put(Symptom),
     End {
         key: String,
+        /// The recovery, if it is known. A problem can stay open after it, to see whether it lasts.
+        at: Option<Timestamp>,
     },
     /// `previous` is the last alert that the leader knew, so a repeated entry sends nothing.
-    Announce {
-        key: String,
-        text: String,
-        previous: Option<Timestamp>,
-    },
+    Announce { key: String, text: String, previous: Option<Timestamp> },
     /// Deletes an ended problem. An empty text sends no message.
-    Resolve {
-        key: String,
-        text: String,
-    },
+    Resolve { key: String, text: String },
 }
 
 /// The log entries of problems and silences.

@@ -34,6 +34,9 @@ pub struct InstanceReport {
     pub pull: Option<PullProgress>,
     /// How the host has caused the exit. Requires cluster version 6.
     pub interruption: Option<Interruption>,
+    /// The processes that the kernel has killed for memory since the start, while the instance kept running. Requires cluster
+    /// version 6.
+    pub memory_kills: u32,
 }
 
 impl InstanceReport {
@@ -55,6 +58,7 @@ impl InstanceReport {
             obstacle: None,
             pull: None,
             interruption: None,
+            memory_kills: 0,
         }
     }
 

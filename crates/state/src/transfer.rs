@@ -28,6 +28,8 @@ pub struct Transfer {
     pub progress: TransferProgress,
     /// Id of the stored backup.
     pub stored: Option<String>,
+    /// That backup is a dump whose end nothing confirms. Requires cluster version 6.
+    pub is_unverified: bool,
     /// The new name of the volume that a restore has replaced.
     pub kept_as: Option<Name>,
     /// A node has data without a volume: the source after a move, or the destination after a failure.
@@ -122,6 +124,7 @@ pub enum TransferCommand {
     NoteStored {
         id: TransferId,
         backup: String,
+        is_unverified: bool,
     },
     Fail {
         id: TransferId,

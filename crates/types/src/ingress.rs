@@ -24,7 +24,7 @@ pub use port_set::PortSet;
 pub use report::{CanaryCounts, Outcomes, RoutePeriod, TrafficReport};
 pub use route::{Route, RouteKey, RouteProtocol, RouteTls};
 pub use rules::{AllowList, Logins, RateLimit, RouteRules, ServedRules};
-pub use status::{IngressStatus, LATENCY_BUCKETS, RouteMetrics, latency_quantile_micros};
+pub use status::{IngressStatus, LATENCY_BUCKETS, RouteMetrics, SLOW_RESPONSE, latency_quantile_micros};
 pub use summary::{ClusterTraffic, ObservedCanary, RouteRates};
 pub use syntax::{normal_host, normal_path};
 pub use view::{

@@ -102,6 +102,8 @@ problems! {
     TooMany = "too_many", false, Some(2), State;
     /// A running update has a fault, while the previous version serves.
     UpdateStuck = "update_stuck", false, None, State;
+    /// Nothing shows that the last dump is complete.
+    BackupUnverified = "backup_unverified", false, Some(0), State;
 }
 
 /// The data that shows a problem. Each control node has the state, and only the leader measures the others.

@@ -93,7 +93,8 @@ async fn follow(run: &Run, volume: VolumeData, work: Work, limit: Duration) -> R
         let (bytes, total) = match note {
             VolumeNote::Progress { bytes, total } if !is_stored => (bytes, total),
             VolumeNote::Backup(stored) => {
-                run.cluster.commit(TransferCommand::NoteStored { id: run.transfer.id, backup: stored.id }).await?;
+                let is_unverified = stored.is_unverified() && run.cluster.store.local_state().has(Feature::VolumeLineage);
+                run.cluster.commit(TransferCommand::NoteStored { id: run.transfer.id, backup: stored.id, is_unverified }).await?;
                 is_stored = true;
                 if confirms {
                     stream.send(vec![1]).await.map_err(after_backup)?;

@@ -23,7 +23,11 @@ pub fn check_url(text: &str, allow_local: bool) -> Result<Url, String> {
         return Err(format!("the scheme '{}' is not http or https", url.scheme()));
     }
     if !url.username().is_empty() || url.password().is_some() {
-        return Err("the url has a user or password in it: remove it; receivers know ring by its signature".to_owned());
+        return Err(
+            "the url has a user or password in it: remove it; programs know ring by its signature, and ntfy takes a login as \
+            `?auth=`"
+                .to_owned(),
+        );
     }
     if url.fragment().is_some() {
         return Err("the url has a fragment (#…), which is never sent: remove it".to_owned());

@@ -207,6 +207,15 @@ fn dump(database: &Database) -> Result<()> {
     let error = cluster.cli().line("backup create test/bank")?.error()?;
     ensure!(error.contains("does not exist"), "the error must quote the command: {error}");
     ensure!(cluster.backups("bank")? == backups, "a failed dump must leave no backup");
+    for archive in ["pg_dump -Fc -t pgbench_branches", "pg_dump -Ft -t pgbench_branches"] {
+        let back_up = |filter: &str| {
+            let script = format!("{archive} | {filter}");
+            set_policy(database, json!({ "target": TARGET, "mode": "dump", "command": ["sh", "-c", script] }))?;
+            cluster.cli().line("backup create test/bank")
+        };
+        let (cut, whole) = (back_up("head -c -3")?, back_up("cat")?);
+        ensure!(cut.error()?.contains("breaks off") && whole.success() && !whole.stderr.contains("cannot tell"), "{whole:?}");
+    }
     // Docker closes the output two seconds after the end of a command.
     let late = "echo '-- begin'; (sleep 3; pg_dump --clean --if-exists) &";
     set_policy(database, json!({ "target": TARGET, "mode": "dump", "command": ["sh", "-c", late] }))?;

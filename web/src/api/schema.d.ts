@@ -93,6 +93,7 @@ export interface components {
             preferred?: boolean;
             size_bytes: number;
             target: string;
+            unverified?: boolean;
         };
         BackupKey: {
             password: string;
@@ -109,6 +110,7 @@ export interface components {
             retention_shortens_at?: components["schemas"]["Timestamp"] | null;
             schedule?: string | null;
             target: string;
+            unverified?: boolean;
         };
         BackupTarget: {
             created_at: components["schemas"]["Timestamp"];
@@ -1821,6 +1823,7 @@ export interface components {
             to: string;
             total_bytes: number;
             volumes: string[];
+            warnings?: string[];
         };
         TransferKind: "move" | "import" | "backup" | "restore";
         TransferLeader: {

@@ -12,6 +12,7 @@ use ring_proto::agent::v1::{FoundRequests, RequestSearch};
 use ring_types::Timestamp;
 use rustix::fs::{Mode, OFlags};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 /// A message above 4 MiB would end the session.
 const MAX_BYTES: usize = 3 << 20;
@@ -26,6 +27,7 @@ struct Line<'a> {
     deployment: Option<&'a str>,
     status: Option<u32>,
     duration_ms: f64,
+    error: Option<IgnoredAny>,
 }
 
 impl Line<'_> {
@@ -34,8 +36,11 @@ impl Line<'_> {
             && (search.deployments.is_empty() || search.deployments.iter().any(|name| Some(name.as_str()) == self.deployment))
             && (search.since_ms..search.until_ms.unwrap_or(i64::MAX)).contains(&self.time.0)
             && self.duration_ms >= search.slower_ms as f64
-            && self.status >= search.lowest_status
-            && (search.highest_status.is_none() || self.status <= search.highest_status)
+            && (self.has_status(search) || (search.or_broken && self.error.is_some() && self.status < Some(400)))
+    }
+
+    fn has_status(&self, search: &RequestSearch) -> bool {
+        self.status >= search.lowest_status && (search.highest_status.is_none() || self.status <= search.highest_status)
     }
 }
 

@@ -32,6 +32,9 @@ struct Reading {
     tried: Option<Instant>,
     last: Option<(Instant, Load)>,
     cpu_millis: Option<u64>,
+    /// The memory kills that the instance has survived since the last round, as a total since its start.
+    new_kills: Option<u32>,
+    survived_kills: u32,
 }
 
 impl Reading {
@@ -41,6 +44,11 @@ impl Reading {
         self.cpu_millis = self.last.zip(load).and_then(|((before, earlier), load)| {
             load.cpu_time_us.checked_sub(earlier.cpu_time_us)?.checked_div(at.duration_since(before).as_millis() as u64)
         });
+        // The kill of the main process also shows in one reading, and its exit reports it.
+        let survived = self.last.zip(load).map_or(0, |((_, earlier), _)| earlier.memory_kills);
+        if survived > self.survived_kills {
+            (self.survived_kills, self.new_kills) = (survived, Some(survived));
+        }
         (self.tried, self.last) = (Some(at), load.map(|load| (at, load)));
     }
 }
@@ -55,6 +63,9 @@ pub(crate) async fn sample_periodically(context: Arc<Context>, instances: Arc<In
         let targets = Arc::new(targets(&context, &instances));
         readings.retain(|id, _| targets.contains_key(id));
         measure(&targets, &mut readings).await;
+        for (id, count) in readings.iter_mut().filter_map(|(id, reading)| Some((*id, reading.new_kills.take()?))) {
+            instances.report_memory_kills(id, count);
+        }
         let at = now();
         for (key, point) in sums(&targets, &readings, at).into_iter().chain(host(&context, at)) {
             context.history.add(key, &point);
@@ -89,7 +100,7 @@ async fn measure(targets: &Arc<BTreeMap<InstanceId, Target>>, readings: &mut BTr
             .push(async move { (id, timeout(REQUEST_TIMEOUT, targets[&id].runtime.stats(id)).await.ok().and_then(Result::ok)) });
     }
     for (id, stats) in join_all(requests).await {
-        readings.entry(id).or_default().update(stats.map(|stats| Load { cpu_time_us: stats.cpu_time_us, memory: stats.memory }));
+        readings.entry(id).or_default().update(stats.map(Load::from));
     }
 }
 

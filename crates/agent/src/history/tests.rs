@@ -33,6 +33,12 @@ fn a_step_keeps_its_peak_and_a_gap_is_no_zero() {
     assert_eq!(points(&history, 0, MINUTE_MS), [(0, 200, 300), (1, 800, 800), (25, 50, 50)]);
     assert_eq!(points(&history, 0, 10 * MINUTE_MS), [(0, 400, 800), (20, 50, 50)]);
     assert_eq!(points(&history, START + 2 * MINUTE_MS, MINUTE_MS), [(25, 50, 50)], "a new namespace sees no earlier points");
+    let gap = |since: i64, until: i64| {
+        let query =
+            UsageQuery { since_ms: START + since * MINUTE_MS, until_ms: START + until * MINUTE_MS, ..UsageQuery::default() };
+        history.query(&query).gap.map(|gap| [gap.since_ms, gap.until_ms].map(|at| (at - START) / MINUTE_MS))
+    };
+    assert_eq!([gap(0, 2), gap(10, 12), gap(25, 30)], [None, Some([2, 25]), None]);
 }
 
 #[test]
@@ -72,7 +78,7 @@ fn a_search_covers_both_files_and_only_its_namespace() {
         let (namespace, status) = (if n % 2 == 0 { "shop" } else { "other" }, if n % 10 == 0 { 502 } else { 200 });
         let (time, duration_ms) = (Timestamp(START + n), if n % 100 == 0 { 1500.5 } else { 2.0 });
         let fields = serde_json::json!({ "time": time, "namespace": namespace, "deployment": "web", "status": status,
-            "duration_ms": duration_ms, "path": "/\"namespace\":\"shop\"" });
+            "duration_ms": duration_ms, "error": (n % 100 == 2).then_some("cut"), "path": "/\"namespace\":\"shop\"" });
         format!("{fields}\n")
     };
     let paths = [dir.path().join("access.log"), dir.path().join("access.log.1")];
@@ -82,6 +88,7 @@ fn a_search_covers_both_files_and_only_its_namespace() {
     let search = |search: RequestSearch| requests::search(&paths, &search).unwrap();
     assert_eq!(search(RequestSearch { slower_ms: 1000, ..all.clone() }).lines.len(), 10);
     assert_eq!(search(RequestSearch { lowest_status: Some(500), highest_status: Some(599), ..all.clone() }).matches, 100);
+    assert_eq!(search(RequestSearch { lowest_status: Some(499), or_broken: true, ..all.clone() }).matches, 110);
     assert_eq!(search(RequestSearch { deployments: vec!["db".into()], ..all.clone() }).matches, 0);
     let last = search(RequestSearch { limit: 1, ..all });
     assert_eq!((last.matches, last.lines, last.kept_since_ms), (500, vec![line(998)], Some(START)));

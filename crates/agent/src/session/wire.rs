@@ -112,6 +112,9 @@ pub(super) fn report(report: &InstanceReport, level: ClusterVersion) -> ring_pro
     if !level.has(Feature::TypedCauses) {
         (report.obstacle, report.pull) = (None, None);
     }
+    if !level.has(Feature::Problems) {
+        report.memory_kills = 0;
+    }
     if !level.has(Feature::Interruptions) {
         report.drop_interruption();
     }

@@ -34,6 +34,10 @@ pub struct RunState {
     pub health: Option<Health>,
     /// Health in the last queued report.
     pub queued_health: Option<Health>,
+    /// See [`InstanceReport::memory_kills`].
+    pub memory_kills: u32,
+    /// Their number in the last queued report.
+    pub queued_memory_kills: u32,
     /// The cluster records the digest of a tag, so instances wait for it.
     pub pins_images: bool,
     /// Last queued report of a prepared instance: the digest of its image, and whether the preparation is complete.
@@ -86,6 +90,7 @@ impl RunState {
         self.queued_health = report.health.clone().or(self.queued_health.take());
         self.queued_volumes |= !report.volumes.is_empty();
         self.queued_end |= report.process_ended;
+        self.queued_memory_kills = self.queued_memory_kills.max(report.memory_kills);
         if report.state == InstanceState::Preparing {
             self.queued_preparation = Some((report.image_digest.clone(), report.prepared));
         }
@@ -406,6 +411,7 @@ impl InstanceFacts<'_> {
         let health = self.health(record);
         let has_news = (health.is_some() && health != self.run_state.queued_health)
             || (self.has_ended(record) && !self.run_state.queued_end)
+            || self.run_state.memory_kills > self.run_state.queued_memory_kills
             || (self.run_state.stores_data
                 && !self.run_state.queued_volumes
                 && !self.is_job(record)
@@ -453,6 +459,7 @@ impl InstanceFacts<'_> {
             cut_off: record.cut_off && state >= InstanceState::Exited,
             volumes: if self.is_job(record) { AnonymousVolumes::new() } else { record.volumes.clone() },
             process_ended: runs && self.has_ended(record),
+            memory_kills: self.run_state.memory_kills,
             ..InstanceReport::new(self.instance, state)
         }))
     }

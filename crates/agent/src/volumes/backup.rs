@@ -31,7 +31,8 @@ pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), re
         &place.password,
         Arc::clone(&job.progress),
     )?;
-    let (draft, complaint) = match policy.mode {
+    let has_true_exit_code = dump::has_true_exit_code(&policy.command);
+    let (draft, doubt) = match policy.mode {
         BackupMode::Live => (repository.store_folder(&folder.path, None)?, None),
         BackupMode::Pause => {
             let live = repository.store_folder(&folder.path, None)?;
@@ -47,7 +48,9 @@ pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), re
     let content = request.content.parse::<VolumeId>().ok();
     let mut tags = vec![format!("mode={}", policy.mode), format!("runtime={}", runtime.kind())];
     tags.extend(content.map(|content| format!("{}={content}", StoredBackup::CONTENT)));
-    if let Some(complaint) = complaint
+    let is_unverified = doubt.as_ref().is_some_and(|doubt| doubt.has_unknown_end && !has_true_exit_code);
+    tags.extend(is_unverified.then(|| StoredBackup::UNVERIFIED.to_owned()));
+    if let Some(dump::Doubt { complaint, .. }) = doubt
         && let Some(last) = last_trusted_dump(&repository, content)?
     {
         // A message of the command is a second sign of a failure.

@@ -1,5 +1,6 @@
 //! Stores the output of a command as a backup.
 
+mod archives;
 mod completeness;
 mod strict_shell;
 
@@ -10,21 +11,46 @@ use ring_backup::{Draft, Repository};
 use ring_runtime::{ExecEvent, ExecInput as _, ExecRequest, ExecSession, Runtime, RuntimeErrorKind, StoredVolume};
 use ring_types::{BackupPolicy, Span};
 use tokio::sync::oneshot;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
-use self::completeness::{Completeness, Inspector};
+use self::completeness::{Completeness, inspect};
 use super::Result;
 use super::job::{Job, POLL_INTERVAL};
 use super::pipe::{self, Feed};
 
 /// With this last line of its error output, a command vouches for its dump.
 const CONFIRMATION: &str = "dump complete";
+/// These programs write a dump themselves, so their exit code is its result. Any other command can be a script.
+const DUMP_PROGRAMS: [&str; 10] = [
+    "pg_dump",
+    "pg_dumpall",
+    "pg_basebackup",
+    "mysqldump",
+    "mariadb-dump",
+    "mongodump",
+    "redis-cli",
+    "valkey-cli",
+    "sqlite3",
+    "tar",
+];
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// The last bytes of standard error that stay in memory.
 const KEPT_BYTES: usize = 4096;
 /// The cluster replicates the error and sends it to webhooks, so it contains little output.
 const SHOWN_CHARS: usize = 200;
+
+/// What speaks against a dump that its command has not confirmed.
+pub(super) struct Doubt {
+    /// The suspicious message of the command, or an empty text.
+    pub(super) complaint: String,
+    pub(super) has_unknown_end: bool,
+}
+
+pub(super) fn has_true_exit_code(command: &[String]) -> bool {
+    command.first().and_then(|path| path.rsplit('/').next()).is_some_and(|program| DUMP_PROGRAMS.contains(&program))
+}
 
 pub(super) async fn start(
     job: &Job,
@@ -51,13 +77,7 @@ pub(super) async fn start(
     Err(format!("no running instance of '{deployment}' mounts the volume: start it, or choose another mode").into())
 }
 
-/// Unless the command confirms that the dump is complete, also returns its suspicious message, or an empty text.
-pub(super) fn store(
-    job: &Job,
-    session: ExecSession,
-    limit: Span,
-    repository: &mut Repository,
-) -> Result<(Draft, Option<String>)> {
+pub(super) fn store(job: &Job, session: ExecSession, limit: Span, repository: &mut Repository) -> Result<(Draft, Option<Doubt>)> {
     let ((mut feed, input), (ended, mut end)) = (pipe::open(), oneshot::channel());
     let _command = AbortOnDropHandle::new(job.tokio.spawn(async move {
         let result = forward(session, limit, &mut feed).await;
@@ -69,15 +89,16 @@ pub(super) fn store(
         }
     }));
     match (repository.store_stream(BackupPolicy::DUMP_FILE, input), end.try_recv().unwrap_or(Ok(None))) {
-        (Ok(draft), Ok(complaint)) => Ok((draft, complaint)),
+        (Ok(draft), Ok(doubt)) => Ok((draft, doubt)),
         (_, Err(cause)) => Err(cause.into()),
         (Err(error), Ok(_)) => Err(error.to_string().into()),
     }
 }
 
 /// If the upload ends first, it has an error of its own.
-async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Result<Option<String>, String> {
-    let (mut has_output, mut errors, mut inspector) = (false, Vec::new(), Inspector::new());
+async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Result<Option<Doubt>, String> {
+    let (mut has_output, mut errors, (mut inspector, copy)) = (false, Vec::new(), pipe::open());
+    let inspection = spawn_blocking(move || inspect(copy));
     let silent =
         |_| format!("the dump command has printed nothing for {limit}: check whether it waits for a lock, or raise max_pause");
     // Only the dump itself counts, because a command can repeat a message while it waits.
@@ -86,7 +107,8 @@ async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Resu
         match event.map_err(|error| format!("the dump broke off: {error}: start the backup again"))? {
             ExecEvent::Stdout(bytes) => {
                 has_output |= !bytes.is_empty();
-                inspector.add(&bytes);
+                // The inspection ends early if it cannot decompress the dump.
+                let _ = inspector.write(bytes.clone()).await;
                 if feed.write(bytes).await.is_err() {
                     return Ok(None);
                 }
@@ -99,15 +121,16 @@ async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Resu
             ExecEvent::Exited(0) if has_output => {
                 let (complaint, is_confirmed) =
                     (main_message(&errors), errors.trim_ascii_end().ends_with(CONFIRMATION.as_bytes()));
-                return match inspector.finish() {
+                let _ = inspector.close().await;
+                return match inspection.await.unwrap_or(Ok(Completeness::Unknown)) {
                     Ok(_) if !is_confirmed && String::from_utf8_lossy(&errors).lines().any(reports_error) => Err(format!(
                         "the dump command has printed an error{complaint}: check backup.command; if the dump is complete, {}",
                         how_to_confirm()
                     )),
                     Ok(_) if is_confirmed => Ok(None),
                     // The last line proves only its own dump, and a script can write several.
-                    Ok(Completeness::Proven) => Ok(Some(String::new())),
-                    Ok(Completeness::Unknown) => Ok(Some(complaint)),
+                    Ok(Completeness::Proven) => Ok(Some(Doubt { complaint: String::new(), has_unknown_end: false })),
+                    Ok(Completeness::Unknown) => Ok(Some(Doubt { complaint, has_unknown_end: true })),
                     Err(lack) => Err(format!("the dump is incomplete, because {lack}{complaint}: check backup.command")),
                 };
             }

@@ -25,6 +25,9 @@ pub struct BackupStatus {
     /// The backups omit a folder below the mount.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub incomplete: bool,
+    /// The last backup is a dump whose end nothing confirms.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unverified: bool,
     /// One sentence for people if backups have failed, are late or incomplete, or cannot run.
     pub problem: Option<String>,
     /// The policy keeps fewer backups than the accepted one, and takes effect at this time.
@@ -55,6 +58,9 @@ pub struct Backup {
     /// The dump has probably failed, although its command has succeeded.
     #[serde(default)]
     pub doubtful: bool,
+    /// Neither the content of the dump nor its command confirms its end.
+    #[serde(default)]
+    pub unverified: bool,
     /// A restore without an id takes this backup. Older releases take the newest one.
     #[serde(default)]
     pub preferred: bool,

@@ -60,7 +60,7 @@ pub struct UsagePoint {
     pub disk_free_bytes: Option<u64>,
     /// Requests of all routes.
     pub requests: u64,
-    /// Requests with a status from 500, and TCP connections that no instance accepted.
+    /// Requests with a status from 500 or whose client gave up after a long wait, and TCP connections that no instance accepted.
     pub errors: u64,
     /// Median time until the response header, estimated from a histogram.
     pub p50_micros: Option<u64>,

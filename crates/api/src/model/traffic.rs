@@ -126,7 +126,8 @@ pub struct RouteTraffic {
     pub listen: Option<u16>,
     /// Requests in each second. A TCP route counts connections.
     pub requests_per_second: f64,
-    /// Responses with a status of 500 or more, and failed connections, in each second.
+    /// Responses with a status of 500 or more, failed connections, and requests whose client gave up after a long wait, in each
+    /// second.
     pub errors_per_second: f64,
     /// Median time until the response, in milliseconds. Null without HTTP requests.
     #[serde(default)]

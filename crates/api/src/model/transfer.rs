@@ -37,6 +37,9 @@ pub struct Transfer {
     /// The node of `kept_as` is lost or removed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub kept_is_lost: bool,
+    /// Doubts about the backup. Only the reply to the start of a restore has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// Time of the request.
     pub created_at: Timestamp,
     /// The instances that mount the volumes were told to stop at this time.
@@ -60,6 +63,7 @@ impl Transfer {
             total_bytes: 0,
             message: String::new(),
             backup: None,
+            warnings: Vec::new(),
             kept_as: None,
             kept_is_lost: false,
             created_at,

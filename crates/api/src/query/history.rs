@@ -81,11 +81,14 @@ impl HistoryQuery {
     }
 }
 
-/// One status such as `502`, or a class such as `5xx`.
+/// One status such as `502`, a class such as `5xx`, or `failed` for `5xx` and the requests that their clients have left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StatusRange(u16, u16);
 
 impl StatusRange {
+    /// Also selects cut responses and failed TCP connections.
+    pub const FAILED: Self = Self(499, 599);
+
     /// The lowest and the highest status.
     pub const fn bounds(self) -> (u16, u16) {
         (self.0, self.1)
@@ -96,17 +99,24 @@ impl FromStr for StatusRange {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        if text == "failed" {
+            return Ok(Self::FAILED);
+        }
         let class = text.to_ascii_lowercase().strip_suffix("xx").and_then(|digit| digit.parse::<u8>().ok()).map(u16::from);
         let range =
             class.map(|class| Self(class * 100, class * 100 + 99)).or_else(|| text.parse().ok().map(|one| Self(one, one)));
         let valid = range.filter(|range| (100..600).contains(&range.0));
-        valid.ok_or_else(|| format!("'{text}' is not a status: write one such as 502, or a class such as 5xx"))
+        valid.ok_or_else(|| format!("'{text}' is not a status: write one such as 502, a class such as 5xx, or failed"))
     }
 }
 
 impl fmt::Display for StatusRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.0 == self.1 { write!(f, "{}", self.0) } else { write!(f, "{}xx", self.0 / 100) }
+        match *self {
+            Self::FAILED => f.write_str("failed"),
+            Self(lowest, highest) if lowest == highest => write!(f, "{lowest}"),
+            Self(lowest, _) => write!(f, "{}xx", lowest / 100),
+        }
     }
 }
 
@@ -120,6 +130,10 @@ mod tests {
         let query = HistoryQuery::parse(text).unwrap();
         assert_eq!((query.status.unwrap().bounds(), query.namespace.as_deref()), ((500, 599), Some("a&b")));
         assert_eq!(HistoryQuery::parse(&query.encode()).unwrap(), query);
+        assert_eq!(
+            "failed".parse::<StatusRange>().map(|range| (range.bounds(), range.to_string())),
+            Ok(((499, 599), "failed".into()))
+        );
         for wrong in ["6xx", "99", "xx", "5x", "255xx", "error"] {
             assert!(wrong.parse::<StatusRange>().is_err(), "{wrong}");
         }

@@ -155,7 +155,15 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<Re
 
 /// `check` turns a critical problem into exit code 1.
 pub(crate) async fn status(client: &Client, format: Format, namespace: Option<&str>, check: bool) -> Result<Reply, CliError> {
-    let status = client.cluster().await?;
+    let status = match client.cluster().await {
+        // A token for one namespace cannot read the cluster, but its own problems.
+        Err(error) if error.status() == Some(403) && !format.is_for_programs() => {
+            let problems = client.problems(namespace).await.map_err(|_| error)?;
+            let reply = Reply::line(problem_list(&problems)).exit(u8::from(check && problems.iter().any(|one| one.critical)));
+            return Ok(reply.note("these are only the problems that this token may read; the rest needs the scope cluster:read"));
+        }
+        status => status?,
+    };
     let client = client.clone().with_patience(single_attempt(PROBLEMS_TIMEOUT));
     // The status also has to appear without a quorum, from an older control node, and for users who may not read problems.
     let (problems, unread_problems) = match if status.quorum { Some(client.problems(namespace).await) } else { None } {

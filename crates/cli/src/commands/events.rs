@@ -47,20 +47,20 @@ pub(crate) async fn run(client: &Client, args: EventsArgs) -> Result<Reply, CliE
     if args.follow {
         return follow(client, query, events, format).await;
     }
+    let warnings = namespace_warnings(client, query.namespace.as_deref()).await;
     if events.is_empty() && !format.is_for_programs() {
-        let warnings = namespace_warnings(client, query.namespace.as_deref()).await;
         return Ok(Reply::default().note("no matching events; ring keeps them for 14 days").warn(warnings));
     }
     let earlier =
         (args.limit.is_none() && query.limit == Some(events.len() as u32)).then(|| "show earlier events with --since".to_owned());
     let notes = [earlier, next_step(&events)].into_iter().flatten().filter(|_| !format.is_for_programs()).collect::<Vec<_>>();
-    Ok(notes.into_iter().fold(Reply::view(ListView(events), format), Reply::note))
+    Ok(notes.into_iter().fold(Reply::view(ListView(events), format).warn(warnings), Reply::note))
 }
 
-/// The command that shows the details of the newest fault. A crash explains a problem that started around it.
+/// The command that shows the details of the newest fault that has some. A crash explains a problem that started around it.
 fn next_step(events: &[TimelineEvent]) -> Option<String> {
     let mut faults = events.iter().rev().filter(|event| event.level > EventLevel::Info);
-    let newest = faults.clone().next()?;
+    let newest = faults.clone().find(|event| crash_command(event).or_else(|| route_command(event)).is_some())?;
     let is_related = |event: &TimelineEvent| {
         event.subject.namespace == newest.subject.namespace && newest.at <= event.last_at + Span::seconds(60)
     };
@@ -81,7 +81,7 @@ fn crash_command(event: &TimelineEvent) -> Option<String> {
 
 fn route_command(event: &TimelineEvent) -> Option<String> {
     let namespace = event.subject.namespace.as_deref()?;
-    let filter = if event.level == EventLevel::Error { "--status 5xx" } else { "--slower 1s" };
+    let filter = if event.level == EventLevel::Error { "--status failed" } else { "--slower 1s" };
     let is_route = event.subject.kind.parse().ok() == Some(SubjectKind::Route);
     is_route.then(|| format!("ring logs -n {namespace} --requests {filter} {}", since(event, 2)))
 }

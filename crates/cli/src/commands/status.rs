@@ -2,7 +2,8 @@
 
 use clap::Args;
 use ring_api::client::Client;
-use ring_api::model::{DeploymentDetails, OpenProblem};
+use ring_api::model::{Deployment, DeploymentDetails, ListedRoute, OpenProblem, Subject};
+use ring_types::{SubjectKind, VolumeKind};
 
 use super::deployment::{inspect, lookup};
 use super::namespaced::NamespaceArg;
@@ -46,9 +47,25 @@ pub(crate) async fn run(client: &Client, args: StatusArgs) -> Result<Reply, CliE
     let deployment = &details.deployment;
     // An older control node has no list, and the deployment has its own message.
     let mut problems = client.problems(Some(&deployment.namespace)).await.unwrap_or_default();
-    problems.retain(|one| one.subject.title == deployment.full_name());
+    let routes =
+        if problems.is_empty() { Vec::new() } else { client.routes(Some(&deployment.namespace)).await.unwrap_or_default() };
+    problems.retain(|one| concerns(&one.subject, deployment, &routes));
     let (canary, warning) = inspect::canary(client, &details).await;
     Ok(Reply::view(ShortView { details, canary, problems }, format).warn(warning))
+}
+
+/// The subject is the deployment, or one of its routes, certificates or volumes.
+fn concerns(subject: &Subject, deployment: &Deployment, routes: &[ListedRoute]) -> bool {
+    let mut own = routes.iter().filter(|route| route.deployment == deployment.name);
+    match subject.kind.parse().ok() {
+        Some(SubjectKind::Deployment) => subject.name == deployment.name,
+        Some(SubjectKind::Route) => own.any(|route| route.route == subject.name),
+        Some(SubjectKind::Certificate) => own.any(|route| route.host.as_ref() == Some(&subject.name)),
+        Some(SubjectKind::Volume) => {
+            deployment.volumes.iter().any(|mount| mount.kind == VolumeKind::Volume && mount.source == subject.name)
+        }
+        _ => false,
+    }
 }
 
 struct ShortView {

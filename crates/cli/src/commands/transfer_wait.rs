@@ -35,6 +35,7 @@ impl WaitArgs {
 
     /// Prints the result of a transfer, or only its start with `--detach`.
     pub(super) async fn follow(self, client: &Client, transfer: Transfer) -> Result<Reply, CliError> {
+        transfer.warnings.iter().for_each(|text| print_warning(text));
         if self.detach && transfer.phase.is_open() {
             print_data(&format!("{} of {} started (id {})", transfer.kind, transfer_subject(&transfer), transfer.id))?;
             return Ok(Reply::default().note(next_steps(&transfer)));

@@ -27,6 +27,8 @@ impl Row for Backup {
                 Cell::status("doubtful")
             } else if self.earlier {
                 format!("earlier {:.8}", self.content.as_deref().unwrap_or_default()).trim_end().into()
+            } else if self.unverified {
+                Cell::status("unverified")
             } else {
                 "".into()
             },

@@ -1,6 +1,7 @@
 //! Rows of volumes and their transfers.
 
 use ring_api::model::{BackupStatus, Transfer, Volume, VolumeStatus};
+use ring_types::BackupPolicy;
 use serde::Serialize;
 
 use crate::amounts::format_bytes;
@@ -30,8 +31,9 @@ pub(crate) fn volume_problems(status: &VolumeStatus) -> Vec<String> {
     let retention = backup.retention_shortens_at.map(|at| {
         format!("a shorter retention deletes backups from {} on; to prevent that, apply the former `keep` again", format_time(at))
     });
+    let unverified = backup.unverified.then(|| BackupPolicy::UNVERIFIED_DUMP.to_owned());
     // Backups cannot work without the data.
-    let problems = [status.problem.clone().or(backup.problem), retention].into_iter().flatten();
+    let problems = [status.problem.clone().or(backup.problem).or(unverified), retention].into_iter().flatten();
     problems.map(|problem| format!("volume {}/{}: {problem}", status.namespace, status.name)).collect()
 }
 

@@ -1,7 +1,7 @@
 //! The texts of alerts.
 
-use ring_state::{Phase, Problem, State, Subject, Symptom};
-use ring_types::{Name, ProblemKind, ReleaseStatus, Span, SubjectKind, Timestamp};
+use ring_state::{Phase, Problem, State, Subject, Symptom, rounded};
+use ring_types::{Name, ProblemKind, ReleaseStatus, SubjectKind, Timestamp};
 
 use super::release_before;
 
@@ -51,9 +51,4 @@ fn is_gone(state: &State, subject: &Subject, names: Option<&(&Name, Name)>) -> b
         (SubjectKind::Node, _) => state.nodes().all(|node| node.name.as_str() != subject.name),
         _ => false,
     }
-}
-
-fn rounded(span: Span) -> Span {
-    let unit = [3_600_000, 60_000].into_iter().find(|unit| span.0 >= 3 * unit).unwrap_or(1000);
-    Span(span.0 / unit * unit)
 }

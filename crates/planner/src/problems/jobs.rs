@@ -1,13 +1,17 @@
 //! The symptoms of jobs and schedules.
 
 use ring_state::{Cause, Deployment, Phase, State, Subject, Symptom};
-use ring_types::{DeploymentStatus, ExitStatus, ProblemKind, Timestamp};
+use ring_types::{DeploymentStatus, ExitStatus, Overlap, ProblemKind, Span, Timestamp};
 
 use super::FAILURE_AGE;
 
+/// A frequent schedule can skip times on purpose, so a run has to exceed both limits.
+const LONG_RUN: Span = Span::seconds(3600);
+const MISSED_TIMES: usize = 2;
+
 pub(super) fn symptom(state: &State, job: &Deployment, now: Timestamp) -> Option<Symptom> {
     if job.schedule.is_some() {
-        return of_schedule(state, job);
+        return of_schedule(state, job).or_else(|| endless_run(state, job, now));
     }
     // The user of a console has seen its result.
     if job.run.is_some() || job.spec.is_attached() || !is_faulty(job) {
@@ -26,6 +30,21 @@ fn of_schedule(state: &State, schedule: &Deployment) -> Option<Symptom> {
     let mut telling = runs.filter(|run| !run.stopped && !run.deleting && !run.is_replaced_run());
     let last = telling.find(|run| run.is_finished_job() || is_faulty(run)).filter(|run| is_faulty(run))?;
     Some(describe(ProblemKind::RunFailed, last, "has a run that "))
+}
+
+/// A run that hangs holds back all later ones, so no run ever fails.
+fn endless_run(state: &State, schedule: &Deployment, now: Timestamp) -> Option<Symptom> {
+    let times = schedule.spec.schedule.as_ref().filter(|times| matches!(times.overlap, Overlap::Skip | Overlap::Queue))?;
+    let mut runs = state.runs_of(&schedule.spec.namespace, &schedule.spec.name);
+    let run = runs
+        .find(|run| !run.is_finished_job() && !run.stopped && !run.deleting)
+        .filter(|run| run.created_at + LONG_RUN <= now)?;
+    let calendar = times.calendar().ok()?;
+    let missed = (0..MISSED_TIMES).try_fold(run.created_at, |time, _| calendar.next_after(time)).filter(|time| *time <= now)?;
+    let cause = format!("it has started at {}; set `timeout` to end such a run", run.created_at.whole_seconds());
+    let next = format!("ring schedule runs {}", Subject::of(run));
+    let found = Symptom::new(ProblemKind::RunFailed, Subject::of(run), "has a run that holds back the later ones", cause, next);
+    Some(Symptom { since: Some(missed.max(run.created_at + LONG_RUN)), ..found })
 }
 
 fn is_faulty(job: &Deployment) -> bool {

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use ring_state::{ListedRoute, State, Subject, Symptom};
-use ring_types::ingress::{ClusterTraffic, RouteRates};
+use ring_state::{ListedRoute, Problem, State, Subject, Symptom};
+use ring_types::ingress::{ClusterTraffic, RouteRates, SLOW_RESPONSE};
 use ring_types::{Name, ProblemKind, Span, SubjectKind, Timestamp};
 
 use super::Pace;
 
 const MIN_ERROR_PERCENT: u64 = 5;
 const MIN_ERRORS: f64 = 10.0;
-const SLOW_MICROS: u64 = 2_500_000;
+const SLOW_MICROS: u64 = SLOW_RESPONSE.as_micros() as u64;
 /// The ingress nodes report their counts with this delay.
 const REPORT_DELAY: Span = Span::seconds(10);
 
@@ -23,6 +23,8 @@ struct Streak {
     peak_percent: u64,
     /// Requests arrive, and none gets a response. Clients give up before the ingress counts an error.
     is_hanging: bool,
+    /// The symptom of an earlier leader, until this one has counts.
+    inherited: Option<Symptom>,
 }
 
 /// Adds up errors over time, because a small site has fewer than ten requests in each window.
@@ -30,17 +32,23 @@ struct Streak {
 pub struct RouteWatch {
     streaks: BTreeMap<String, Streak>,
     observed_at: Option<Timestamp>,
-    /// The last time at which each worker was down, while the rates still contain its errors.
-    down_at: BTreeMap<Subject, Timestamp>,
+    /// The last time at which each route had no ready instance, while the rates still contain those errors.
+    down_at: BTreeMap<String, Timestamp>,
 }
 
 impl RouteWatch {
     /// Continues the problems that an earlier leader has found.
     pub fn resume(state: &State, now: Timestamp) -> Self {
         let open = state.problems().filter(|one| one.symptom.kind == ProblemKind::RouteErrors && one.ended_at.is_none());
-        let streak =
-            |since| Streak { since, last_error: now, errors: MIN_ERRORS, peak_percent: MIN_ERROR_PERCENT, is_hanging: false };
-        Self { streaks: open.map(|one| (one.symptom.subject.name.clone(), streak(one.since))).collect(), ..Self::default() }
+        let streak = |one: &Problem| Streak {
+            since: one.since,
+            last_error: now,
+            errors: MIN_ERRORS,
+            peak_percent: 0,
+            is_hanging: false,
+            inherited: Some(one.symptom.clone()),
+        };
+        Self { streaks: open.map(|one| (one.symptom.subject.name.clone(), streak(one))).collect(), ..Self::default() }
     }
 
     /// Returns the symptoms of all routes. `down` has the workers without a ready instance, which explain their routes.
@@ -60,37 +68,48 @@ impl RouteWatch {
                 self.streaks.remove(&rates.route);
                 continue;
             }
-            let new = Streak { since: now, last_error: now, errors: 0.0, peak_percent: 0, is_hanging };
+            let new = Streak { since: now, last_error: now, errors: 0.0, peak_percent: 0, is_hanging, inherited: None };
             let streak = self.streaks.entry(rates.route.clone()).or_insert(new);
-            (streak.last_error, streak.is_hanging) = (now, is_hanging);
+            (streak.last_error, streak.is_hanging, streak.inherited) = (now, is_hanging, None);
             streak.peak_percent = streak.peak_percent.max(percent.min(100));
             let per_second = if is_hanging { rates.requests_per_second() } else { rates.errors_per_second() };
             // The rate itself stands for a whole window of errors.
             streak.errors = (streak.errors + per_second * elapsed.duration().as_secs_f64())
                 .max(per_second * traffic.span.duration().as_secs_f64());
         }
-        self.forget_recovered(state, down, now, traffic.span);
-        // A silent ingress node may still answer with errors.
-        self.streaks.retain(|_, streak| now < streak.last_error + pace.minutes(5) || !traffic.silent.is_empty());
         let slow: Vec<_> = traffic.routes.iter().filter(|rates| rates.p99_micros >= Some(SLOW_MICROS)).collect();
-        if slow.is_empty() && self.streaks.values().all(|streak| streak.errors < MIN_ERRORS) {
+        if slow.is_empty() && self.streaks.is_empty() && down.is_empty() {
             return Vec::new();
         }
         let owners = owners(state);
-        let failing = self.streaks.iter().filter(|(_, streak)| streak.errors >= MIN_ERRORS);
-        let failing = failing.filter_map(|(route, streak)| Some(errors(state, owners.get(route)?, streak, down)));
-        failing.chain(slow.into_iter().filter_map(|rates| Some(slowness(owners.get(&rates.route)?, rates)))).collect()
+        self.forget_recovered(&owners, down, now, traffic.span);
+        // Only a good request shows that a ready instance works again. A silent ingress node may still answer with errors.
+        let is_recent = |streak: &Streak| now < streak.last_error + pace.minutes(5);
+        self.streaks.retain(|name, streak| {
+            let is_unrefuted = |route: &ListedRoute| route.ready > 0 && streak.errors >= MIN_ERRORS;
+            owners.get(name).is_some_and(|route| is_recent(streak) || is_unrefuted(route) || !traffic.silent.is_empty())
+        });
+        let failing = self.streaks.iter().filter(|(_, streak)| streak.errors >= MIN_ERRORS).filter_map(|(name, streak)| {
+            let route = owners.get(name)?;
+            let is_stopped = state.deployment(route.deployment_id).is_some_and(|one| one.stopped || one.desired_replicas() == 0);
+            let is_down = down.contains(&&worker(route));
+            let is_starting = route.ready == 0 && !is_down && !is_stopped && now < streak.since + pace.minutes(1);
+            let found = streak.inherited.clone().unwrap_or_else(|| errors(state, route, streak, is_recent(streak)));
+            let is_covered = is_down || state.silenced_until(&worker(route), now).is_some();
+            (!is_starting).then_some(Symptom { is_covered, ..found })
+        });
+        // A request waits for an instance before it gets status 503.
+        let slow = slow.into_iter().filter(|rates| !self.down_at.contains_key(&rates.route));
+        failing.chain(slow.filter_map(|rates| Some(slowness(owners.get(&rates.route)?, rates)))).collect()
     }
 
-    /// The rates contain the errors of an outage for one window after its end. They must not start a second problem.
-    fn forget_recovered(&mut self, state: &State, down: &[&Subject], now: Timestamp, window: Span) {
-        self.down_at.extend(down.iter().map(|worker| ((*worker).clone(), now)));
+    /// The rates contain the errors of a route without instances for one window after their return. They are no second problem.
+    fn forget_recovered(&mut self, owners: &BTreeMap<String, ListedRoute>, down: &[&Subject], now: Timestamp, window: Span) {
+        let is_down = |route: &&ListedRoute| route.ready == 0 || (!down.is_empty() && down.contains(&&worker(route)));
+        let is_forwarded = |route: &&ListedRoute| route.route.as_ref().is_some_and(|one| one.redirect.is_none());
+        self.down_at.extend(owners.values().filter(is_forwarded).filter(is_down).map(|route| (route.name.clone(), now)));
         self.down_at.retain(|_, at| now < *at + window + REPORT_DELAY);
-        if !self.streaks.is_empty() && self.down_at.values().any(|at| *at < now) {
-            let owners = owners(state);
-            let has_recovered = |route: &ListedRoute| self.down_at.get(&worker(route)).is_some_and(|at| *at < now);
-            self.streaks.retain(|route, _| !owners.get(route).is_some_and(has_recovered));
-        }
+        self.streaks.retain(|route, _| self.down_at.get(route).is_none_or(|at| *at == now));
     }
 }
 
@@ -101,10 +120,11 @@ fn owners(state: &State) -> BTreeMap<String, ListedRoute> {
     all.into_iter().filter(|listed| listed.route.is_some()).map(|listed| (listed.name.clone(), listed)).collect()
 }
 
-fn errors(state: &State, route: &ListedRoute, streak: &Streak, down: &[&Subject]) -> Symptom {
+fn errors(state: &State, route: &ListedRoute, streak: &Streak, is_recent: bool) -> Symptom {
     let worker = worker(route);
     let answer = match route.ready {
         0 => "has no ready instance",
+        _ if !is_recent => "is ready, but its last requests have failed, and none has followed",
         _ if streak.is_hanging => "is ready, but sends no response",
         _ => "is ready, but its requests fail",
     };
@@ -112,14 +132,16 @@ fn errors(state: &State, route: &ListedRoute, streak: &Streak, down: &[&Subject]
     let cause = route.problem.clone().unwrap_or_else(|| format!("{worker} {answer}{stopped}"));
     let next = if route.ready == 0 {
         format!("ring events {worker}")
+    } else if !is_recent {
+        format!("ring logs {worker} --requests --tail 20")
     } else if streak.is_hanging {
         format!("ring logs {worker} --since 10m --tail 20")
     } else {
-        format!("ring logs {worker} --requests --status 5xx --since 10m")
+        format!("ring logs {worker} --requests --status failed --since 10m")
     };
     let summary = format!("fails up to {} % of its requests", streak.peak_percent);
     let found = Symptom::new(ProblemKind::RouteErrors, subject(route), summary, cause, next);
-    Symptom { since: Some(streak.since), is_covered: down.contains(&&worker), ..found }
+    Symptom { since: Some(streak.since), ..found }
 }
 
 /// A stopped database is no problem by itself, but the likely cause of errors beside it.

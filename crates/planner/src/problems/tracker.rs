@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ring_state::{Problem, ProblemChange, State, Symptom};
 use ring_types::{NodeStatus, ProblemKind, ProblemSource, SubjectKind, Timestamp};
 
-use super::{Pace, alert};
+use super::{Pace, alert, workers};
 
 /// The memory of one leader.
 #[derive(Debug)]
@@ -50,8 +50,8 @@ impl Tracker {
             let key = stored.key();
             match stored.ended_at {
                 None if is_unknown(state, &stored.symptom) => {}
-                None => changes.push(ProblemChange::End { key }),
-                Some(at) if now < at + self.pace.minutes(good_minutes(stored)) => {}
+                None => changes.push(ProblemChange::End { key, at: workers::recovered_at(state, &stored.symptom) }),
+                Some(_) if now < stored.updated_at + self.pace.minutes(good_minutes(stored)) => {}
                 Some(_) if stored.announced_at.is_none() => changes.push(ProblemChange::Resolve { key, text: String::new() }),
                 Some(at) => messages.push(ProblemChange::Resolve { key, text: alert::resolved(state, stored, at) }),
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ring_state::{Cause, Deployment, Phase, Problem, State, Subject, Symptom, TimelineEntry};
-use ring_types::{DeploymentStatus, NodeId, NodeStatus, ProblemKind, TimelineKind, Timestamp, counted};
+use ring_types::{DeploymentStatus, Name, NodeId, NodeStatus, ProblemKind, TimelineKind, Timestamp, counted};
 
 use super::{FAILURE_AGE, Pace};
 
@@ -13,28 +13,39 @@ const PART: &str = "instances";
 /// The number of crashes that is a problem, also if each restart succeeds.
 const MANY_CRASHES: u32 = 4;
 
-pub(super) type Crashes<'a> = BTreeMap<&'a Subject, Vec<&'a TimelineEntry>>;
+/// By the namespace and the name of the deployment.
+pub(super) type Crashes<'a> = BTreeMap<(&'a Name, &'a str), Vec<&'a TimelineEntry>>;
 
 /// The entries of the timeline count each exit. A sample of the status could miss a whole crash loop.
 pub(super) fn recent_crashes(state: &State, now: Timestamp, pace: Pace) -> Crashes<'_> {
     let mut crashes = Crashes::new();
     for entry in state.timeline_since(now - pace.minutes(15)) {
-        if matches!(entry.kind, TimelineKind::Exit | TimelineKind::MemoryKill) {
-            crashes.entry(&entry.subject).or_default().push(entry);
+        if let (TimelineKind::Exit | TimelineKind::MemoryKill, Some(namespace)) = (entry.kind, &entry.subject.namespace) {
+            crashes.entry((namespace, &entry.subject.name)).or_default().push(entry);
         }
     }
     crashes
 }
 
-pub(super) fn symptom(state: &State, worker: &Deployment, crashes: &Crashes<'_>, now: Timestamp, pace: Pace) -> Option<Symptom> {
+pub(super) fn symptom<'a>(
+    state: &State,
+    worker: &'a Deployment,
+    crashes: &Crashes<'a>,
+    now: Timestamp,
+    pace: Pace,
+) -> Option<Symptom> {
     if worker.has_failed_rollout() {
         return failed_update(state, worker, now);
     }
     if worker.is_rolling_out() && state.parent_of(worker).is_some() {
         return waiting_canary(worker).or_else(|| stuck_update(state, worker));
     }
+    if worker.status == DeploymentStatus::Completed {
+        return ended_server(worker);
+    }
     let is_done = worker.is_in_phase(Phase::Done) && worker.conditions.is_empty();
-    if (is_done && crashes.is_empty()) || worker.desired_replicas() == 0 || worker.status == DeploymentStatus::Completed {
+    let crashes = crashes.get(&(&worker.spec.namespace, worker.spec.name.as_str()));
+    if (is_done && crashes.is_none()) || worker.desired_replicas() == 0 {
         return None;
     }
     let subject = Subject::of(worker);
@@ -42,11 +53,31 @@ pub(super) fn symptom(state: &State, worker: &Deployment, crashes: &Crashes<'_>,
     let versions = state.deployments_named(&worker.spec.namespace, &worker.spec.name);
     // The crashes of a failed update say nothing about the version that has stayed.
     let from = versions.filter(|one| one.has_failed_rollout()).map(|one| one.updated_at).fold(worker.created_at, Timestamp::max);
-    let own = crashes.get(&subject).into_iter().flatten().filter(|entry| update.is_none() && entry.last_at > from);
+    let own = crashes.into_iter().flatten().filter(|entry| update.is_none() && entry.last_at > from);
     let crashes: Vec<_> = own.copied().collect();
     let stored = state.problem(&Problem::key_of(&subject, PART)).filter(|problem| problem.ended_at.is_none());
     let facts = Facts { state, worker, update, crashes, open: stored.map(|problem| problem.symptom.kind), now, pace };
     facts.lack().or_else(|| facts.repeated_crashes()).map(|found| Symptom { part: PART.to_owned(), ..found })
+}
+
+/// The time since which all instances of a worker have run without a crash.
+pub(super) fn recovered_at(state: &State, symptom: &Symptom) -> Option<Timestamp> {
+    let Subject { namespace, name, .. } = &symptom.subject;
+    let worker = state.deployment_named(namespace.as_ref().filter(|_| symptom.part == PART)?, &Name::new(name).ok()?)?;
+    let starts = state.live_instances_of(worker.id).map(|one| one.ready_at.or(one.running_since)).collect::<Option<Vec<_>>>()?;
+    let crashes =
+        state.timeline_of(&symptom.subject).filter(|one| matches!(one.kind, TimelineKind::Exit | TimelineKind::MemoryKill));
+    // Only a crash keeps a problem open after the recovery.
+    Some(starts.into_iter().max()?.max(crashes.map(|one| one.last_at).max()?))
+}
+
+fn ended_server(worker: &Deployment) -> Option<Symptom> {
+    (worker.is_published() && worker.desired_replicas() > 0).then(|| {
+        let (subject, cause) = (Subject::of(worker), "it has exited with code 0, and its restart policy does not start it again");
+        let next = format!("ring logs {subject} --all --tail 20");
+        let found = Symptom::new(ProblemKind::WorkerDown, subject, "no longer serves its routes or ports", cause, next);
+        Symptom { part: PART.to_owned(), since: Some(worker.updated_at), ..found }
+    })
 }
 
 struct Facts<'a> {
@@ -202,7 +233,11 @@ fn failed_update(state: &State, failed: &Deployment, now: Timestamp) -> Option<S
     }
     let is_served = state.parent_of(failed).is_some_and(|parent| state.serving_count(parent) > 0);
     let summary = if is_served { "could not be updated, and runs its previous version" } else { "could not be updated" };
-    let next = format!("ring logs {namespace}/{name} --all --since 1d --tail 20");
+    let is_own_exit = |one: &&Arc<TimelineEntry>| one.kind == TimelineKind::Exit && one.last_at >= failed.created_at;
+    let next = match state.timeline_of(&Subject::of(failed)).find(is_own_exit) {
+        Some(_) => format!("ring logs {namespace}/{name} --all --since 1d --tail 20"),
+        None => format!("ring status {namespace}/{name}"),
+    };
     let found = Symptom::new(ProblemKind::UpdateFailed, Subject::of(failed), summary, &failed.message, next);
     Some(Symptom { since: Some(failed.updated_at), quotes_output: true, ..found })
 }

@@ -62,7 +62,7 @@ fn start(world: &mut World, policy: BackupPolicy) -> Result<TransferId, String> 
 fn store(world: &mut World, policy: BackupPolicy, passes_check: bool) -> u32 {
     let id = start(world, policy).unwrap();
     assert_refused(world.enter(id, Succeeded), "phase copying");
-    world.attempt(TransferCommand::NoteStored { id, backup: "ab".into() }).unwrap();
+    world.attempt(TransferCommand::NoteStored { id, backup: "ab".into(), is_unverified: false }).unwrap();
     if passes_check { world.enter(id, Succeeded) } else { world.fail_transfer(id) }.unwrap();
     let TransferWork::Backup { check_part, .. } = world.transfer(id).work else { panic!("not a backup") };
     check_part

@@ -4,10 +4,11 @@ use ring_planner::problems::{Pace, RouteWatch, Tracker, of_workloads, ranked};
 use ring_state::{Command, ProblemChange, ProblemCommand, Subject, limits};
 use ring_types::ingress::{ClusterTraffic, RouteDefinition, RouteRates, RouteTls};
 use ring_types::{
-    DeploymentId, ExitOutcome, InstanceState, ProblemKind, RestartPolicy, Span, Specification, TimelineKind, Timestamp,
+    DeploymentId, ExitOutcome, InstanceState, ProblemKind, RestartOn, RestartPolicy, Schedule, Span, Specification, TimelineKind,
+    Timestamp,
 };
 
-use crate::world::{World, job, worker};
+use crate::world::{World, job, name, worker};
 
 const KILLED: ExitOutcome = ExitOutcome::Signal { signal: 9, oom_killed: true };
 
@@ -76,6 +77,10 @@ fn an_hour_of_crashes_with_an_election_gives_one_down_and_one_ok() {
     assert_eq!(watched.labels(), ["DOWN", "OK"], "{:#?}", watched.messages);
     let subject = Subject::of(&watched.world.deployment(id));
     let exits: Vec<_> = watched.world.state.timeline_of(&subject).filter(|one| one.kind == TimelineKind::Exit).collect();
+    let end = watched.world.state.timeline_of(&subject).find(|one| one.kind == TimelineKind::Resolved).unwrap();
+    assert!(end.at < start + Span::seconds(3600 + 310) && end.at > exits[0].last_at, "{end:?}");
+    let started = watched.world.live(id)[0].running_since;
+    assert_eq!(Some(end.at), watched.world.live(id)[0].ready_at.or(started), "the problem ends with the last start");
     assert!(exits.len() == 1 && exits[0].count > 10 && exits[0].at < start + Span::seconds(5), "{exits:#?}");
 }
 
@@ -135,6 +140,8 @@ fn a_route_without_responses_fails_and_errors_of_an_ended_outage_do_not() {
     let site =
         RouteDefinition { host: "shop.example.com".to_owned(), port: 80, tls: RouteTls::Off, ..RouteDefinition::default() };
     let id = world.create(Specification { routes: vec![site], ..worker("web", 1) });
+    let starting = world.state.clone();
+    crate::releases::run(&mut world, 20);
     let web = Subject::of(world.state.deployment(id).unwrap());
     let route = world.state.route_list().remove(0).name;
     let mut watch = RouteWatch::default();
@@ -149,6 +156,20 @@ fn a_route_without_responses_fails_and_errors_of_an_ended_outage_do_not() {
     assert_eq!(observe(20, 7200, Some(900), &[&web]), [(ProblemKind::RouteErrors, true)]);
     assert_eq!(observe(25, 6000, Some(900), &[]), []);
     assert_eq!(observe(70, 6000, Some(900), &[]), [(ProblemKind::RouteErrors, false)]);
+
+    let at = |seconds| world.now + Span::seconds(seconds);
+    let night = watch.observe(&world.state, &ClusterTraffic::default(), &[], at(36_000), Pace::default());
+    assert!(
+        night.len() == 1 && night[0].next_step.ends_with("--requests --tail 20"),
+        "only a good request is a recovery: {night:?}"
+    );
+    let rates =
+        RouteRates { route, requests_per_hour: 7200, errors_per_hour: 7200, p50_micros: Some(9), p99_micros: Some(5_000_000) };
+    let (traffic, mut watch) =
+        (ClusterTraffic { span: Span::seconds(30), routes: vec![rates], ..ClusterTraffic::default() }, RouteWatch::default());
+    let counts = [(&starting, 0), (&starting, 50), (&starting, 60), (&world.state, 62)]
+        .map(|(state, seconds)| watch.observe(state, &traffic, &[], at(seconds), Pace::default()).len());
+    assert_eq!(counts, [0, 0, 1, 0], "a start is a problem only after a minute, and only until its end");
 }
 
 #[test]
@@ -168,4 +189,44 @@ fn an_update_that_crashes_is_listed_while_the_previous_version_serves() {
     }
     assert!(!world.live(old).is_empty());
     assert!(kinds.contains(&ProblemKind::UpdateStuck) && !kinds.contains(&ProblemKind::WorkerDown), "{kinds:?}");
+}
+
+#[test]
+fn a_server_that_exits_with_0_is_down_but_a_worker_without_clients_is_done() {
+    let mut world = World::current(2);
+    let site =
+        RouteDefinition { host: "shop.example.com".to_owned(), port: 80, tls: RouteTls::Off, ..RouteDefinition::default() };
+    for (own, routes) in [("web", vec![site]), ("setup", Vec::new())] {
+        let mut spec = Specification { routes, ..worker(own, 1) };
+        spec.restart_on = RestartOn::Never;
+        let id = world.create(spec);
+        crate::releases::run(&mut world, 20);
+        end_running(&mut world, id, &ExitOutcome::Code(0));
+        crate::releases::run(&mut world, 20);
+    }
+    let found = of_workloads(&world.state, world.now, Pace::default());
+    assert_eq!(
+        found.iter().map(|one| (one.kind, one.subject.name.as_str())).collect::<Vec<_>>(),
+        [(ProblemKind::WorkerDown, "web")]
+    );
+    assert_eq!(world.state.timeline_since(Timestamp(0)).filter(|one| one.kind == TimelineKind::Exit).count(), 1);
+}
+
+#[test]
+fn a_run_that_hangs_is_a_problem_after_an_hour() {
+    let mut world = World::current(2);
+    world.create(Specification {
+        schedule: Some(Schedule { catch_up: Span::seconds(600), ..Schedule::new("* * * * *") }),
+        ..job("report")
+    });
+    let mut kinds_after = |seconds| {
+        world.advance(Span::seconds(seconds));
+        world.settle();
+        for id in world.state.runs_of(&name("ns"), &name("report")).map(|run| run.id).collect::<Vec<_>>() {
+            world.run_all(id);
+        }
+        world.settle();
+        of_workloads(&world.state, world.now, Pace::default()).into_iter().map(|one| one.kind).collect::<Vec<_>>()
+    };
+    assert_eq!([0, 61, 1800, 1800].map(&mut kinds_after), [vec![], vec![], vec![], vec![ProblemKind::RunFailed]]);
 }

@@ -316,6 +316,7 @@ pub(crate) fn instance() -> Instance {
         obstacle: None,
         pull: None,
         interruption: None,
+        memory_kills: 0,
         host_suffix: None,
     }
 }

@@ -18,7 +18,7 @@ pub(crate) fn command() -> Command {
     let changes = vec![
         ProblemChange::Put(symptom()),
         ProblemChange::Announce { key: key(), text: text(), previous: Some(AT) },
-        ProblemChange::End { key: key() },
+        ProblemChange::End { key: key(), at: None },
         ProblemChange::Resolve { key: key(), text: text() },
     ];
     Command::Problems(ProblemCommand::Change { changes })

@@ -2,7 +2,7 @@
 
 use ring_planner::problems::Pace;
 use ring_state::{BackupTarget, State, Subject, Symptom, Transfer, Volume, Webhook};
-use ring_types::{BackupMode, ProblemKind, SubjectKind, Timestamp, TransferKind, VolumeDriver, counted};
+use ring_types::{BackupMode, BackupPolicy, ProblemKind, SubjectKind, Timestamp, TransferKind, VolumeDriver, counted};
 
 use crate::view::transfer::{backup_target, volume_status};
 
@@ -22,7 +22,7 @@ pub(super) fn symptoms(state: &State, now: Timestamp, pace: Pace) -> Vec<Symptom
     found
 }
 
-fn of_volume(state: &State, volume: &Volume, now: Timestamp) -> [Option<Symptom>; 2] {
+fn of_volume(state: &State, volume: &Volume, now: Timestamp) -> [Option<Symptom>; 3] {
     let status = volume_status(state, volume, None, now);
     let subject = || Subject::namespaced(SubjectKind::Volume, &volume.namespace, &volume.name);
     let inspect = || format!("ring volume inspect {}", subject().full_name());
@@ -42,7 +42,12 @@ fn of_volume(state: &State, volume: &Volume, now: Timestamp) -> [Option<Symptom>
         let next = "to prevent that, apply the former `keep` again";
         Symptom::new(ProblemKind::RetentionShortens, subject(), "will lose backups", cause, next)
     });
-    [missing.or(failed), shorter]
+    let unverified = backup.unverified.then(|| {
+        let (summary, cause) = ("has an unverified backup", BackupPolicy::UNVERIFIED_DUMP);
+        let next = format!("change backup.command, apply it, and run `ring backup create {}`", subject().full_name());
+        Symptom::new(ProblemKind::BackupUnverified, subject(), summary, cause, next)
+    });
+    [missing.or(failed), shorter, unverified]
 }
 
 fn hung(backup: &Transfer) -> Option<Symptom> {

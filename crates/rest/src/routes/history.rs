@@ -13,7 +13,7 @@ use ring_dispatcher::AgentRequestError;
 use ring_proto::agent::v1::{RequestSearch, UsagePoint, UsageQuery};
 use ring_state::{Node, State, Subject};
 use ring_types::ingress::latency_quantile_micros;
-use ring_types::{Name, NodeId, NodeStatus, Span, SubjectKind, TimelineKind, Timestamp};
+use ring_types::{Name, NodeId, NodeStatus, Span, TimelineKind, Timestamp};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -81,9 +81,15 @@ async fn collect_usage(app: &App, state: &State, query: &HistoryQuery, request: 
     let is_asked =
         |node: &&Arc<Node>| node.status != NodeStatus::Joining && query.node.as_ref().is_none_or(|one| one == node.name.as_str());
     let nodes = state.nodes().filter(is_asked).cloned().collect();
-    let (answers, missing) = ask_all(nodes, |node| app.agents.usage(node, request.clone())).await;
+    let (answers, mut missing) = ask_all(nodes, |node| app.agents.usage(node, request.clone())).await;
     let mut all = Series::new();
     for (node, record) in answers {
+        missing.extend(record.gap.map(|gap| {
+            let (mut missing, [since, until]) =
+                (MissingNode::default(), [gap.since_ms, gap.until_ms].map(|at| Timestamp(at).whole_seconds()));
+            (missing.node, missing.reason) = (node.clone(), format!("its agent has stored no values from {since} to {until}"));
+            missing
+        }));
         // A node must not add the names of other namespaces.
         for series in record.series.into_iter().filter(|one| request.host || request.namespaces.contains_key(&one.namespace)) {
             let key = if request.host { (String::new(), node.clone()) } else { (series.namespace, series.name) };
@@ -96,6 +102,11 @@ async fn collect_usage(app: &App, state: &State, query: &HistoryQuery, request: 
             }
         }
     }
+    // A program can crash before each sample.
+    let crashes = crashes(state, &request);
+    for key in crashes.keys() {
+        all.entry(key.clone()).or_default();
+    }
     let mut history = UsageHistory::default();
     (history.step_seconds, history.missing) = (request.step_ms.unsigned_abs() / 1000, missing);
     for ((namespace, name), points) in all {
@@ -104,7 +115,7 @@ async fn collect_usage(app: &App, state: &State, query: &HistoryQuery, request: 
             total.extend(one);
         }
         let mut series = model::UsageSeries::default();
-        series.crashes = Name::new(&namespace).map_or(0, |namespace| crashes(state, &namespace, &name, &request));
+        series.crashes = crashes.get(&(namespace.clone(), name.clone())).copied().unwrap_or_default();
         series.points = points.values().filter(|_| query.points).map(point).collect();
         (series.namespace, series.name, series.total) = ((!request.host).then_some(namespace), name, point(&total));
         history.series.push(series);
@@ -112,13 +123,18 @@ async fn collect_usage(app: &App, state: &State, query: &HistoryQuery, request: 
     history
 }
 
-/// A memory kill can happen between two samples.
-fn crashes(state: &State, namespace: &Name, name: &str, period: &UsageQuery) -> u32 {
-    let entries = state.timeline_of(&Subject::namespaced(SubjectKind::Deployment, namespace, &name));
-    let exits = entries.filter(|one| matches!(one.kind, TimelineKind::Exit | TimelineKind::MemoryKill));
-    exits
-        .filter(|one| one.last_at.0 >= period.since_ms && one.at.0 < period.until_ms)
-        .fold(0, |sum, one| sum.saturating_add(one.count))
+/// The exits and memory kills of the selected deployments, by namespace and name.
+fn crashes(state: &State, query: &UsageQuery) -> BTreeMap<(String, String), u32> {
+    let mut counts = BTreeMap::<_, u32>::new();
+    for entry in state.timeline_since(Timestamp(query.since_ms)).filter(|entry| entry.at.0 < query.until_ms) {
+        let Subject { namespace: Some(namespace), name, .. } = &entry.subject else { continue };
+        let is_selected = query.namespaces.contains_key(namespace.as_str()) && (query.name.is_empty() || query.name == *name);
+        if is_selected && matches!(entry.kind, TimelineKind::Exit | TimelineKind::MemoryKill) {
+            let count = counts.entry((namespace.to_string(), name.clone())).or_default();
+            *count = count.saturating_add(entry.count);
+        }
+    }
+    counts
 }
 
 fn point(sum: &UsagePoint) -> model::UsagePoint {
@@ -134,8 +150,8 @@ fn point(sum: &UsagePoint) -> model::UsagePoint {
 
 /// Searches the access logs of all ingress nodes for the requests of a namespace.
 ///
-/// `name` is a deployment, and can be repeated. `status` is one such as `502`, or a class such as `5xx`. `slower` is a duration.
-/// `limit` keeps the newest requests: by default 1,000, and at most 10,000.
+/// `name` is a deployment, and can be repeated. `status` is one such as `502`, a class such as `5xx`, or `failed` for 499 to
+/// 599, cut responses and failed TCP connections. `slower` is a duration. `limit` keeps the newest requests: by default 1,000, and at most 10,000.
 #[utoipa::path(get, path = "/namespaces/{name}/requests", tag = "namespaces",
     params(("name" = String, Path), ("since" = Option<String>, Query), ("until" = Option<String>, Query),
         ("status" = Option<String>, Query), ("slower" = Option<String>, Query), ("limit" = Option<u32>, Query)),
@@ -163,6 +179,7 @@ async fn search_requests(
         slower_ms: query.slower.unwrap_or_default().0,
         lowest_status: status.map(|(lowest, _)| lowest.into()),
         highest_status: status.map(|(_, highest)| highest.into()),
+        or_broken: query.status == Some(StatusRange::FAILED),
         limit,
     };
     let (answers, missing) =

@@ -3,7 +3,7 @@
 use ring_api::model;
 use ring_planner::backups::{Backups, omission};
 use ring_state::{BackupTarget, State, Transfer, TransferWork, Volume};
-use ring_types::{BackupMode, NodeId, Span, Timestamp, TransferPhase};
+use ring_types::{BackupMode, BackupPolicy, NodeId, Span, Timestamp, TransferPhase};
 
 const IDLE_PROBLEM: Span = Span::seconds(24 * 3600);
 
@@ -35,6 +35,9 @@ pub(crate) fn transfer(state: &State, stored: &Transfer) -> model::Transfer {
     {
         view.message = omission(folder);
     }
+    if stored.is_unverified && stored.phase == TransferPhase::Succeeded {
+        BackupPolicy::UNVERIFIED_DUMP.clone_into(&mut view.message);
+    }
     (view.phase, view.stopped_at, view.ended_at) = (stored.phase, stored.stopped_at, stored.ended_at);
     view
 }
@@ -49,6 +52,7 @@ pub(crate) fn volume_status(state: &State, volume: &Volume, has_data: Option<boo
         let has_policy = state.backup_policy(&volume.namespace, &volume.name).is_some();
         backup.retention_shortens_at =
             volume.retention.as_ref().and_then(|one| one.pending_until).filter(|at| has_policy && now < *at);
+        backup.unverified &= has_policy;
         // Nothing repeats the failed backup of a volume without users, so its problem would stay for good.
         let is_idle = state.deployments_mounting(volume).next().is_none()
             && backup.last_attempt_at.is_some_and(|at| at + IDLE_PROBLEM < now);
@@ -99,6 +103,7 @@ fn backup_status(state: &State, backups: &Backups<'_>, now: Timestamp) -> model:
     view.incomplete = backups.omitted.is_some();
     if let Some(record) = backups.record {
         (view.last_success_at, view.last_attempt_at) = (record.success_at, record.attempt_at);
+        view.unverified = record.is_unverified;
         view.error = Some(record.error.clone()).filter(|error| !error.is_empty());
     }
     view

@@ -201,6 +201,9 @@ impl Tx<'_> {
         }
         let (at, stored) = (self.at, transfer.stored.clone().filter(|_| self.state.has(Feature::VolumeLineage)));
         self.edit_record(&policy.target, copy.old, |record| {
+            if stored.is_some() {
+                record.is_unverified = transfer.is_unverified;
+            }
             record.newest = stored.or(record.newest.take());
             if transfer.phase == TransferPhase::Succeeded && (*check_part > 0 || record.checked_at.is_none()) {
                 record.checks += u32::from(*check_part > 0);

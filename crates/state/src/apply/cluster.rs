@@ -5,14 +5,15 @@ use std::sync::Arc;
 use ring_types::ingress::IngressSettings;
 use ring_types::{
     ClusterIncarnation, ClusterVersion, Epoch, Feature, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, RequestId,
-    Timestamp,
+    SubjectKind, TimelineKind, Timestamp,
 };
 
+use super::timeline::Happening;
 use super::{CommandResult, Tx};
 use crate::refusal::reason;
 use crate::{
-    Bootstrap, ClusterMeta, ClusterVersionRow, Drain, EnrolMember, EnrolNode, JoinRole, JoinToken, Member, MemberState, Node,
-    NodeChange, NodeHost, NodeUpdate, RefusalReason, Remains, Reply, Role, Row, RowKey, Table,
+    Bootstrap, ClusterMeta, ClusterVersionRow, Drain, EnrolMember, EnrolNode, EventLevel, JoinRole, JoinToken, Member,
+    MemberState, Node, NodeChange, NodeHost, NodeUpdate, RefusalReason, Remains, Reply, Role, Row, RowKey, Subject, Table,
 };
 
 impl Tx<'_> {
@@ -220,6 +221,11 @@ impl Tx<'_> {
         let mut changed = Node { info, outages, boot, epoch, held: false, silent_since: unreachable_since, ..Node::clone(&node) };
         if let Some(drain) = changed.drain.filter(|drain| drain.until_return && node.boot != boot) {
             (changed.drain, changed.schedulable) = (None, !drain.keeps_cordon);
+        }
+        // A node that was not seen as down leaves no other trace of its restart, as with a single host.
+        if node.status == NodeStatus::Ready && node.boot != boot {
+            let (subject, message) = (Subject::global(SubjectKind::Node, &node.name), "its agent has started again".to_owned());
+            self.record(Happening::new(subject, TimelineKind::Cluster, EventLevel::Info, message).repeatable());
         }
         self.put_node(changed, NodeStatus::Ready);
         self.admit_to_network(&*self.node(id)?)?;

@@ -68,6 +68,7 @@ impl Tx<'_> {
         }
         after.started_at = after.started_at.or(report.started_at);
         after.prepared |= report.prepared;
+        after.memory_kills = after.memory_kills.max(report.memory_kills);
         after.pull = report.pull.map(Box::new);
         after.process_ended |= report.process_ended && self.is_worker(before);
         if !report.volumes.is_empty() && self.is_worker(before) {
@@ -93,6 +94,9 @@ impl Tx<'_> {
         let corrected = before.state == InstanceState::Lost && after.exit != before.exit;
         self.record_transition_events(before, &after, corrected);
         self.record_health_events(before, &after);
+        if after.memory_kills > before.memory_kills {
+            self.record_memory_kill(&after);
+        }
         self.count_start_failures(before, &after);
         if let Some(digest) = &report.image_digest {
             self.compare_restarted_digest(after.deployment, digest);

@@ -122,6 +122,7 @@ impl Tx<'_> {
             pull: None,
             version: self.revision,
             interruption: None,
+            memory_kills: 0,
             host_suffix: self.state.select_host_suffix(deployment, planned.slot, &node, planned.hold),
         };
         // Compose restarts the same container, so its users expect these files.

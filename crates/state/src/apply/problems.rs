@@ -7,6 +7,7 @@ use ring_types::{HookKind, Name, ProblemKind, Span, TimelineKind, Timestamp};
 use super::timeline::Happening;
 use super::webhook_events::WebhookEvent;
 use super::{CommandResult, Tx};
+use crate::problem::rounded;
 use crate::refusal::reason;
 use crate::{EventLevel, HookObject, Problem, ProblemChange, ProblemCommand, Reply, Row, RowKey, Silence, Symptom, limits};
 
@@ -22,9 +23,10 @@ impl Tx<'_> {
     fn change_problem(&mut self, change: &ProblemChange) {
         match change {
             ProblemChange::Put(symptom) => self.put_symptom(symptom),
-            ProblemChange::End { key } => {
+            ProblemChange::End { key, at } => {
                 if let Some(open) = self.state.problem(key).filter(|one| one.ended_at.is_none()).cloned() {
-                    self.put_problem(Problem { ended_at: Some(self.at), ..Problem::clone(&open) });
+                    let ended_at = at.filter(|at| (open.present_since..self.at).contains(at)).or(Some(self.at));
+                    self.put_problem(Problem { ended_at, ..Problem::clone(&open) });
                 }
             }
             ProblemChange::Announce { key, text, previous } => {
@@ -91,8 +93,7 @@ impl Tx<'_> {
         if problem.announced_at.is_some() && !text.is_empty() {
             self.emit_problem(HookKind::ProblemResolved, problem, "resolved", text);
         }
-        let lasted = Span::seconds(ended_at.since(problem.since).0 / 1000);
-        let message = format!("ended after {lasted}: {}", problem.symptom.summary);
+        let message = format!("ended after {}: {}", rounded(ended_at.since(problem.since)), problem.symptom.summary);
         self.record_at(
             Happening::new(problem.symptom.subject.clone(), TimelineKind::Resolved, EventLevel::Info, message),
             ended_at,

@@ -111,7 +111,8 @@ impl Tx<'_> {
     /// Records an unrequested end, unless it is a success that the deployment expects.
     pub(super) fn record_exit(&mut self, instance: &Instance, text: &str) {
         let (Some(exit), Some(deployment)) = (&instance.exit, self.state.deployment(instance.deployment)) else { return };
-        let may_end = deployment.spec.kind == Kind::Job || instance.finishes_slot(&deployment.spec);
+        let may_end =
+            deployment.spec.kind == Kind::Job || (instance.finishes_slot(&deployment.spec) && !deployment.is_published());
         let is_stopped = instance.goal > Goal::Run && deployment.spec.kind == Kind::Worker;
         let kind = match exit.outcome {
             _ if deployment.spec.is_attached() => return,
@@ -122,6 +123,12 @@ impl Tx<'_> {
             _ if is_stopped || (may_end && exit.success()) => return,
             _ => TimelineKind::Exit,
         };
+        self.record_for(instance.deployment, (kind, EventLevel::Warning), Some(instance.node), text);
+    }
+
+    /// A server such as Gunicorn replaces its killed child, so no exit shows the failed requests.
+    pub(super) fn record_memory_kill(&mut self, instance: &Instance) {
+        let (kind, text) = (TimelineKind::MemoryKill, "a child process was killed: out of memory");
         self.record_for(instance.deployment, (kind, EventLevel::Warning), Some(instance.node), text);
     }
 

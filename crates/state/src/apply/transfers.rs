@@ -66,6 +66,7 @@ impl State {
             phase: if *work == TransferWork::Import { Copying } else { Queued },
             progress: TransferProgress::default(),
             stored: None,
+            is_unverified: false,
             kept_as: None,
             has_leftovers: false,
             keeps_lock: false,
@@ -139,8 +140,12 @@ impl Tx<'_> {
             TransferCommand::Report { id, progress } => {
                 self.put_transfer(Transfer { progress: progress.clone(), ..self.open_transfer(*id)? });
             }
-            TransferCommand::NoteStored { id, backup } => {
-                self.put_transfer(Transfer { stored: Some(backup.clone()), ..self.open_transfer(*id)? });
+            TransferCommand::NoteStored { id, backup, is_unverified } => {
+                self.put_transfer(Transfer {
+                    stored: Some(backup.clone()),
+                    is_unverified: *is_unverified,
+                    ..self.open_transfer(*id)?
+                });
             }
             TransferCommand::Fail { id, message } => {
                 let transfer = self.open_transfer(*id)?;

@@ -1,10 +1,12 @@
 //! The actions of users that can explain an outage, for the timeline. The audit log has all others.
 
-use ring_types::{DeploymentId, Kind, SubjectKind, TimelineKind};
+use ring_types::{DeploymentId, Kind, SubjectKind, TimelineKind, counted};
 
 use super::Tx;
 use super::timeline::Happening;
-use crate::{Command, DeploymentChange, EventLevel, NodeUpdate, Reply, State, Subject, TransferCommand, TransferWork};
+use crate::{
+    Command, Deployment, DeploymentChange, EventLevel, NodeUpdate, Reply, State, Subject, TransferCommand, TransferWork,
+};
 
 impl Tx<'_> {
     pub(super) fn record_user_action(&mut self, user: &str, command: &Command, reply: &Reply) {
@@ -29,7 +31,7 @@ fn actions(state: &State, command: &Command, reply: &Reply) -> Vec<(Subject, Str
     };
     let single = match (command, reply) {
         (Command::Apply { .. }, Reply::Deployments(outcomes)) => {
-            return outcomes.iter().filter_map(|one| of(one.id, applied(&one.outcome)?)).collect();
+            return outcomes.iter().filter_map(|one| of(one.id, &applied(state.deployment(one.id)?, &one.outcome)?)).collect();
         }
         (_, Reply::Deleted(ids)) => return ids.iter().filter_map(|id| of(*id, "deleted")).collect(),
         (Command::RestartDeployment(request), _) => of(request.id, "restarted"),
@@ -57,13 +59,14 @@ fn actions(state: &State, command: &Command, reply: &Reply) -> Vec<(Subject, Str
     single.into_iter().collect()
 }
 
-const fn applied(change: &DeploymentChange) -> Option<&'static str> {
-    match change {
-        DeploymentChange::Unchanged => None,
-        DeploymentChange::Created => Some("created"),
-        DeploymentChange::Scaled => Some("changed in place"),
-        DeploymentChange::Replaced(_) | DeploymentChange::Updated(_) | DeploymentChange::Restored(_) => Some("updated"),
-    }
+fn applied(deployment: &Deployment, change: &DeploymentChange) -> Option<String> {
+    Some(match change {
+        DeploymentChange::Unchanged => return None,
+        DeploymentChange::Created => "created".to_owned(),
+        DeploymentChange::Scaled if deployment.schedule.is_some() => "changed in place".to_owned(),
+        DeploymentChange::Scaled => format!("changed in place ({})", counted(deployment.desired_replicas(), "replica")),
+        DeploymentChange::Replaced(_) | DeploymentChange::Updated(_) | DeploymentChange::Restored(_) => "updated".to_owned(),
+    })
 }
 
 const fn node_action(update: &NodeUpdate) -> Option<&'static str> {

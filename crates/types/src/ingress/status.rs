@@ -24,6 +24,9 @@ pub fn latency_quantile_micros(buckets: &[f64], share: f64) -> Option<u64> {
     Some((seconds * 1e6).round() as u64)
 }
 
+/// A client that leaves earlier has only changed its mind.
+pub const SLOW_RESPONSE: std::time::Duration = std::time::Duration::from_millis(2500);
+
 /// The counters of one route since the start of the process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -42,12 +45,14 @@ pub struct RouteMetrics {
     pub latency: Vec<u64>,
     /// The sum of these times.
     pub latency_micros: u64,
+    /// Requests whose client left after it had waited for the response header for [`SLOW_RESPONSE`] or longer.
+    pub abandoned: u64,
 }
 
 impl RouteMetrics {
     /// A request that no instance answered gets a status from 500. A TCP route has no responses.
     pub fn failed(&self) -> u64 {
-        self.responses.get(4).copied().unwrap_or_default().max(self.errors)
+        self.responses.get(4).copied().unwrap_or_default().max(self.errors).saturating_add(self.abandoned)
     }
 }
 

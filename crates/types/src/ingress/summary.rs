@@ -37,7 +37,7 @@ pub struct RouteRates {
     /// The text of the [key](super::RouteKey).
     pub route: String,
     pub requests_per_hour: u64,
-    /// Responses with a status from 500, and TCP connections that no instance accepted.
+    /// Responses with a status from 500, [abandoned](super::RouteMetrics::abandoned) requests, and TCP connections that no instance accepted.
     pub errors_per_hour: u64,
     /// The median time until the response header, estimated from a histogram. None without HTTP responses.
     pub p50_micros: Option<u64>,

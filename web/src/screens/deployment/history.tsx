@@ -109,10 +109,10 @@ export function History({ namespace, name }: { namespace: string; name: string }
       ))}
     </select>
   );
-  const missing = usage.data?.missing.map((gap) => gap.node).join(", ");
+  const missing = usage.data?.missing.map((gap) => `Node ${gap.node}: ${gap.reason}`).join("; ");
   return (
     <Card title="Usage" tools={tools}>
-      {missing && <Notice tone="warn" title="The charts are incomplete" text={`No answer from ${missing}`} />}
+      {missing && <Notice tone="warn" title="The charts are incomplete" text={missing} />}
       <Loaded from={usage}>{(data) => <Charts usage={data} events={events.data ?? []} period={period} />}</Loaded>
     </Card>
   );

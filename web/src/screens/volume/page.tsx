@@ -27,6 +27,13 @@ function Summary({ volume }: { volume: Volume }) {
           text="To prevent that, apply the former `keep` again."
         />
       )}
+      {backup?.unverified && (
+        <Notice
+          tone="warn"
+          title="ring cannot tell whether the last dump is complete"
+          text="Let its script stop at each error, and end it with `echo dump complete >&2`."
+        />
+      )}
       {backup?.problem && <Notice tone="warn" title="The backups need attention" text={backup.problem} />}
       <div class="columns">
         <Card title="Data">

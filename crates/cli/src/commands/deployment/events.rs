@@ -2,13 +2,15 @@
 
 use clap::Args;
 use ring_api::client::Client;
-use ring_api::model::{DeploymentEvent, EventLevel};
-use ring_api::query::EventQuery;
+use ring_api::model::{Deployment, DeploymentEvent, EventLevel, TimelineEvent};
+use ring_api::query::{EventQuery, HistoryQuery};
 
 use super::lookup::DeploymentArg;
 use crate::error::CliError;
 use crate::format::{Format, OutputArgs};
 use crate::output::{ListView, Reply, print_or_fail};
+use crate::resolve::Named as _;
+use crate::rows::event_text;
 use crate::time::format_time;
 use crate::value_parsers::enum_parser;
 
@@ -33,7 +35,12 @@ pub(crate) async fn run(client: &Client, args: Events) -> Result<Reply, CliError
     let deployment = args.deployment.find(client).await?;
     let query = EventQuery { level: args.level, limit: args.limit, follow: args.follow };
     if !args.follow {
-        let events = client.events(deployment.id, &query).await?;
+        let mut events = client.events(deployment.id, &query).await?;
+        // Programs expect the events of one version.
+        if args.deployment.is_name_of(&deployment) && !args.output.format.is_for_programs() {
+            events.splice(..0, of_earlier_versions(client, &deployment, args.level).await);
+            events.drain(..events.len().saturating_sub(args.limit.map_or(usize::MAX, |limit| limit as usize)));
+        }
         return Ok(Reply::view(ListView(events), args.output.format));
     }
     let mut events = client.follow_events(deployment.id, &query);
@@ -41,6 +48,26 @@ pub(crate) async fn run(client: &Client, args: Events) -> Result<Reply, CliError
         print_or_fail(&line(&event, args.output.format)?)?;
     }
     Ok(Reply::default())
+}
+
+/// Empty if the cluster has no timeline.
+async fn of_earlier_versions(client: &Client, current: &Deployment, level: Option<EventLevel>) -> Vec<DeploymentEvent> {
+    let mut query = HistoryQuery::default();
+    (query.namespace, query.names) = (Some(current.namespace.clone()), vec![current.name.clone()]);
+    (query.level, query.until) = (level, Some(current.created_at));
+    let own =
+        client.timeline(&query).await.unwrap_or_default().into_iter().filter(|one| one.subject.title == current.full_name());
+    let convert = |mut one: TimelineEvent| DeploymentEvent {
+        node: one.node.take(),
+        id: 0,
+        deployment_id: current.id,
+        timestamp: one.at,
+        level: one.level,
+        message: format!("earlier version: {}", event_text(&one)),
+        kind: one.kind,
+        instance: None,
+    };
+    own.map(convert).collect()
 }
 
 /// Formats one event: JSON or YAML for programs, a line of text for people.

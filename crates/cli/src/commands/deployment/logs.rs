@@ -75,7 +75,7 @@ pub(crate) struct Logs {
     /// Only requests that took at least this time
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "requests")]
     slower: Option<Span>,
-    /// Only requests with this status, such as 502 or 5xx
+    /// Only requests with this status, such as 502 or 5xx; failed adds 499, cut responses and failed TCP connections to 5xx
     #[arg(long, requires = "requests")]
     status: Option<StatusRange>,
 }

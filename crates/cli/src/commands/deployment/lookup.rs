@@ -29,10 +29,15 @@ impl DeploymentArg {
         find_in(client, self.scope.as_deref(), &self.id).await
     }
 
+    /// Unlike an id, a name stands for all versions.
+    pub(super) fn is_name_of(&self, found: &Deployment) -> bool {
+        self.id == found.name || self.id == found.full_name()
+    }
+
     /// Like [`Self::find`], but the name of a worker selects its failed update instead of the old version that has stayed.
     pub(super) async fn find_newest(&self, client: &Client) -> Result<Deployment, CliError> {
         let current = self.find(client).await?;
-        let is_name = self.id == current.name || self.id == current.full_name();
+        let is_name = self.is_name_of(&current);
         if !is_name || current.kind != Kind::Worker || current.is_stopped() {
             return Ok(current);
         }
@@ -49,7 +54,7 @@ impl DeploymentArg {
     /// Like [`Self::find`], but the name of a worker selects the old version while its update has no running instance.
     pub(super) async fn find_running(&self, client: &Client) -> Result<Deployment, CliError> {
         let current = self.find(client).await?;
-        let is_name = self.id == current.name || self.id == current.full_name();
+        let is_name = self.is_name_of(&current);
         let is_blocked = current.replicas == 0 && current.rollout == Some(RolloutPhase::Progressing);
         if let Some(parent) = current.parent_id.filter(|_| is_name && is_blocked)
             && let Ok(old) = client.deployment(parent).await

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use ring_api::model::Backup;
 use ring_state::State;
-use ring_types::StoredBackup;
+use ring_types::{BackupMode, StoredBackup};
 use tokio::time::timeout;
 
 use super::catalogue::{Listed, list, select_target};
@@ -80,11 +80,33 @@ impl<'a> Choice<'a> {
         Ok((listed, listed.select(state, id)?))
     }
 
+    /// What a user should know before relying on the selected backup.
+    pub(super) fn warnings(&self, state: &State, selected: &StoredBackup, is_named: bool) -> Vec<String> {
+        let policy = state.backup_policy(&self.volume.0, &self.volume.1);
+        let needs_consistency = policy.is_some_and(|(_, policy)| policy.mode != BackupMode::Live);
+        let own = match selected {
+            one if one.is_doubtful() => Some("is much smaller than the dump before it"),
+            one if one.is_unverified() => Some("is a dump whose end ring could not verify"),
+            one if needs_consistency && one.tag("mode") == Some(BackupMode::Live) => {
+                Some("is a live copy, unlike those of the policy, so a database in it can be damaged")
+            }
+            _ => None,
+        };
+        let own = own.map(|doubt| format!("backup {:.8} {doubt}; check the restored data", selected.id));
+        let newer = self.all().into_iter().rfind(|(_, one)| !is_named && one.is_doubtful() && one.time > selected.time);
+        let newer = newer.map(|(_, one)| {
+            let (id, time) = (&one.id, one.time.whole_seconds());
+            format!("the newer dump of {time} is doubtful, so it was not taken; for that one, add --backup {id:.8}")
+        });
+        own.into_iter().chain(newer).collect()
+    }
+
     pub(super) fn view(&self, state: &State) -> Vec<Backup> {
         let preferred = self.preferred(state).map(|(_, one)| &one.id);
         let view = |(listed, one): (&Listed<'_>, &StoredBackup)| {
             let mut backup = listed.view(state, one);
             (backup.preferred, backup.doubtful) = (Some(&one.id) == preferred, one.is_doubtful());
+            backup.unverified = one.is_unverified();
             backup
         };
         self.all().into_iter().map(view).collect()

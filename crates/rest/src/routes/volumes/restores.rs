@@ -100,7 +100,9 @@ async fn restore_volume(
     let new = NewTransfer { request: &request, namespace, name, work };
     let node = new.select_node(&app.store.local_state(), body.node.as_deref(), preferred, Some(runtime))?;
     let (state, started) = new.start(&app, node).await?;
-    find(&state, &caller, started.id)
+    let Json(mut view) = find(&state, &caller, started.id)?;
+    view.warnings = choice.warnings(&state, backup, body.backup.is_some());
+    Ok(Json(view))
 }
 
 fn check_newest_is_meant(
