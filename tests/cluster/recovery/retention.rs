@@ -97,7 +97,7 @@ fn a_dump_that_hangs_ends_and_gives_way_to_a_restore() {
     shop.apply(dump("1h")).ok().unwrap();
     shop.ok("backup create test/db --detach");
     shop.write("2");
-    shop.ok(&format!("volume restore test/db --backup {files}"));
+    assert!(shop.ok(&format!("volume restore test/db --backup {files}")).contains("is a live copy"));
     shop.wait_rows("1");
 }
 
@@ -111,11 +111,14 @@ fn a_script_that_hides_the_failure_of_its_dump_displaces_no_backup() {
         fs::write(&script, text).unwrap();
         shop.run("backup create test/db")
     };
-    back_up("seq 1000 | base64").ok().unwrap();
+    let unknown = back_up("seq 1000 | base64");
+    assert!(unknown.code == Some(0) && unknown.stderr.contains("cannot tell whether the dump"), "{unknown:?}");
+    assert!(shop.ok("backup list test/db").contains("unverified") && shop.ok("status").contains("has an unverified backup"));
     let good = shop.backups();
     for (text, cause) in [
         ("(echo refused >&2; exit 1) | gzip", "is empty (refused)"),
         (r"(printf -- '--\n-- PostgreSQL database dump\n'; seq 9000; exit 1) | gzip", "lacks the last line of pg_dump"),
+        ("tar -cb1 \"$0\" 2>/dev/null | head -c -3", "its archive breaks off"),
         ("(seq 900; echo 'dump: error: lost' >&2; exit 1) | base64", "has printed an error (dump: error: lost)"),
         (&format!("{WHOLE}; seq 900; echo 'dump: error: no such database' >&2"), "has printed an error"),
         (WHOLE, "less than a tenth of the size"),
@@ -129,7 +132,11 @@ fn a_script_that_hides_the_failure_of_its_dump_displaces_no_backup() {
     let listed = shop.cluster.cli().json(["backup", "list", "test/db", "-o", "json"]).unwrap();
     assert!(listed.as_array().unwrap().iter().all(|one| one["preferred"] != one["doubtful"]), "{listed}");
     assert!(shop.ok("backup list test/db").contains("doubtful"));
-    back_up("seq 10 && echo dump complete >&2").ok().unwrap();
+    let restored = shop.ok("volume restore test/db --to copy").split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(restored.contains("could not verify") && restored.contains("is doubtful, so it was not taken"), "{restored}");
+    let confirmed = back_up("seq 10 && echo dump complete >&2");
+    assert!(confirmed.code == Some(0) && !confirmed.stderr.contains("cannot tell"), "{confirmed:?}");
+    assert!(!shop.ok("status").contains("unverified"));
     assert!(!shop.backups().contains(&good[0]), "a command can vouch for a small dump");
 }
 

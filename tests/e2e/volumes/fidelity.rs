@@ -64,7 +64,7 @@ impl Case<'_> {
         worker["volumes"][0]["backup"] = json!({ "target": "folder", "mode": "pause" });
         cluster.apply_one(worker)?;
         self.check("a1").context("import")?;
-        let transfers = self.cluster.get_any("/transfers")?;
+        let transfers = self.cluster.get_any("/volumes/transfers")?;
         let is_import = |one: &&serde_json::Value| one["kind"] == "import" && one["phase"] == "succeeded";
         let mut imports = transfers.as_array().into_iter().flatten().filter(is_import).peekable();
         ensure!(imports.peek().is_some() && imports.all(|one| one["bytes"].as_u64() > Some(0)), "{transfers}");
