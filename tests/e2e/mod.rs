@@ -24,6 +24,7 @@ mod micro_vms;
 mod model;
 mod network;
 mod one_off;
+mod outages;
 mod port_forward;
 mod registry;
 mod replaced_hosts;

@@ -49,6 +49,15 @@ impl Authority {
         Ok((with_key, alone))
     }
 
+    /// Returns a file with a certificate that expires at once, and its key.
+    pub fn expired(&self, host: &str) -> Result<PathBuf> {
+        let (file, certificate) = self.self_signed(host)?;
+        let mut openssl = command("openssl", ["x509", "-days", "0", "-key", "own.key", "-in"]);
+        openssl.arg(certificate).current_dir(&self.dir);
+        fs::write(&file, format!("{}\n{}", run(openssl)?.ok()?, fs::read_to_string(self.dir.join("own.key"))?))?;
+        Ok(file)
+    }
+
     fn create(&self, arguments: &str) -> Result<String> {
         let mut openssl = command("openssl", NEW_CERTIFICATE.split(' ').chain(arguments.split(' ')));
         openssl.current_dir(&self.dir);
