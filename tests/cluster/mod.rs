@@ -51,6 +51,6 @@ mod trust;
 mod upgrades;
 mod users_and_tokens;
 mod volume_backups;
-mod webhook_receiver;
+pub(crate) mod webhook_receiver;
 mod webhooks;
 mod workload_data;

@@ -26,7 +26,11 @@ struct ReceivedRequest {
 impl WebhookReceiver {
     /// Starts a receiver that accepts all events.
     pub(crate) fn accepting() -> Self {
-        Self::new(|mut client, seen| {
+        Self::accepting_on(TcpListener::bind("127.0.0.1:0").unwrap())
+    }
+
+    pub(crate) fn accepting_on(listener: TcpListener) -> Self {
+        Self::listen(listener, |mut client, seen| {
             if let Some(request) = read_request(&mut client) {
                 seen.lock().unwrap().push(request);
                 let _gone = client.write_all(b"HTTP/1.1 204 No Content\r\nconnection: close\r\n\r\n");
@@ -65,7 +69,10 @@ impl WebhookReceiver {
     }
 
     fn new(serve: impl Fn(TcpStream, &Mutex<Vec<ReceivedRequest>>) + Send + Sync + 'static) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        Self::listen(TcpListener::bind("127.0.0.1:0").unwrap(), serve)
+    }
+
+    fn listen(listener: TcpListener, serve: impl Fn(TcpStream, &Mutex<Vec<ReceivedRequest>>) + Send + Sync + 'static) -> Self {
         let (address, all) = (listener.local_addr().unwrap(), Arc::new(Mutex::new(Vec::new())));
         let (serve, seen) = (Arc::new(serve), Arc::clone(&all));
         thread::spawn(move || {

@@ -10,6 +10,7 @@ mod project;
 mod records;
 mod steps;
 mod user;
+mod visitor;
 mod world;
 
 use std::collections::BTreeMap;

@@ -25,6 +25,10 @@ pub(super) enum Rule {
     NoRollbackAfterSuccess,
     RotationUndone,
     WrongInstances,
+    /// Requests keep failing without a critical problem.
+    UnnoticedOutage,
+    /// An alert, although all commands, programs and requests have succeeded.
+    FalseAlert,
 }
 
 #[derive(Clone, Debug)]

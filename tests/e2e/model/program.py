@@ -45,9 +45,11 @@ def serve(listener: socket.socket) -> None:
 def answer(connection: socket.socket, body: str) -> None:
     try:
         with connection, connection.makefile("rb") as reader:
+            request = reader.readline()
             while reader.readline().strip():
                 pass
-            connection.sendall(f"HTTP/1.0 200 OK\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+            status = 500 if (FOLDER / "errors").exists() and b"/visit" in request else 200
+            connection.sendall(f"HTTP/1.0 {status} OK\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
     except OSError:
         pass
 
@@ -65,7 +67,7 @@ def web() -> None:
     if BEHAVIOUR == "CrashesLate":
         time.sleep(4)
         end("failed")
-    while not broken.exists() and not crash.exists():
+    while not broken.exists() and not crash.exists() and not (FOLDER / "crashes").exists():
         time.sleep(0.2)
     end("failed")
 

@@ -125,6 +125,10 @@ pub(super) enum Step {
     },
     Drain,
     KillLeader,
+    /// The web server fails until ring has noticed it: with status 500, or with a crash after each start.
+    Outage {
+        crashes: bool,
+    },
 }
 
 /// The steps follow the apply of a good first version.
@@ -161,6 +165,7 @@ impl Sequence {
             ];
             sequence.steps.push(pick(rng, &steps));
         }
+        sequence.steps.insert(rng.random_range(0..=length), Step::Outage { crashes: rng.random() });
         sequence
     }
 

@@ -2,8 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
-use std::fs;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
+use std::{fs, thread};
 
 use ring_testkit::work::IN_TIME;
 use ring_testkit::{RingCli, wait};
@@ -12,6 +15,7 @@ use super::oracle::{Checked, Expected, Fault, Rule, require};
 use super::project::{Project, Sources};
 use super::records::{self, Record, alive};
 use super::steps::{Apply, Code, Mode, Sequence, Step};
+use super::visitor::{NOTICE_TIME, Visitor, alerts};
 use super::world::{INGRESS, World};
 
 /// The option `--timeout`. Only a command that hangs reaches it.
@@ -31,6 +35,8 @@ pub(super) struct User<'a> {
     /// The versions that crash since their success.
     pub(super) broken: BTreeSet<u32>,
     numbers: u32,
+    visitor: Arc<Visitor>,
+    has_failed_command: bool,
     /// The commands with their output, for the report of a fault.
     pub(super) transcript: String,
 }
@@ -45,8 +51,15 @@ pub(super) struct Failure {
 pub(super) fn run(world: &World, sequence: &Sequence) -> Option<Failure> {
     let mut user = User::new(world, sequence);
     let first = Step::Apply(Apply::default());
-    let failed =
-        std::iter::once(&first).chain(&sequence.steps).enumerate().find_map(|(at, step)| Some((at, user.step(step).err()?)));
+    let (visitor, namespace, host) = (Arc::clone(&user.visitor), user.project.namespace.clone(), user.project.host());
+    visitor.is_visiting.store(!world.is_version_5, Relaxed);
+    let failed = thread::scope(|scope| {
+        scope.spawn(|| visitor.visit(world, &namespace, &host));
+        let mut steps = std::iter::once(&first).chain(&sequence.steps).enumerate();
+        let failed = catch_unwind(AssertUnwindSafe(|| steps.find_map(|(at, step)| Some((at, user.step(step).err()?)))));
+        visitor.is_visiting.store(false, Relaxed);
+        failed.unwrap_or_else(|panic| resume_unwind(panic))
+    });
     let failure = failed.map(|(at, fault)| {
         user.command(&["deployment", "list"]);
         user.command(&["deployment", "events", "web"]);
@@ -79,6 +92,8 @@ impl<'a> User<'a> {
             applied_version: 0,
             broken: BTreeSet::new(),
             numbers: 1,
+            visitor: Arc::default(),
+            has_failed_command: false,
             transcript: String::new(),
         }
     }
@@ -103,6 +118,7 @@ impl<'a> User<'a> {
     pub(super) fn note(&mut self, command: &str, code: Option<i32>, output: &str) {
         let line = format!("$ ring {command}\n{output}exit code {code:?}, after {} records\n", self.records().len());
         self.transcript.push_str(&line);
+        self.has_failed_command |= code != Some(0);
     }
 
     /// ring may reject a command other than an apply, for example during an update. It must then change nothing.
@@ -118,11 +134,35 @@ impl<'a> User<'a> {
             Step::Rotate { applies_old_value } => self.rotate(applies_old_value)?,
             Step::Drain => self.project.world.drain(),
             Step::KillLeader => self.project.world.kill_leader(),
+            Step::Outage { crashes } => self.cause_outage(crashes)?,
         }
         if !self.is_stopped {
             self.wait_expected(Rule::WrongAnswer)?;
         }
+        self.check_alerts()?;
         records::check_order(&self.records())
+    }
+
+    fn cause_outage(&mut self, crashes: bool) -> Checked {
+        if self.project.world.is_version_5 {
+            return Ok(());
+        }
+        let flag = self.project.folder.join(if crashes { "crashes" } else { "errors" });
+        fs::write(&flag, "").unwrap();
+        let noticed = wait::until(NOTICE_TIME, "a critical problem", || self.visitor.sees_problem.load(Relaxed));
+        fs::remove_file(flag).unwrap();
+        noticed.map_err(|error| Fault { rule: Rule::UnnoticedOutage, detail: error.to_string() })
+    }
+
+    fn check_alerts(&self) -> Checked {
+        let is_noticed = !self.visitor.was_unnoticed.load(Relaxed);
+        require(is_noticed, Rule::UnnoticedOutage, || format!("requests have failed for {NOTICE_TIME:?}"))?;
+        // An alert follows its cause, so it is read first.
+        let alerts = alerts(self.project.world, &self.project.namespace);
+        let has_failed = self.has_failed_command
+            || self.visitor.has_failed.load(Relaxed)
+            || self.records().iter().any(|one| one.event == "failed");
+        require(has_failed || alerts.is_empty(), Rule::FalseAlert, || alerts.join("\n"))
     }
 
     fn roll_back(&mut self) -> Checked {
