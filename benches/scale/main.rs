@@ -13,7 +13,7 @@ use ring_benches::machine::Machine;
 use ring_benches::table::Table;
 use ring_benches::year::{self, YearOptions};
 use ring_benches::{
-    etcd::Etcd, failover, images, ingress, jobs, logins, memory, network, out, search, services, start, swarm, volumes,
+    etcd::Etcd, failover, history, images, ingress, jobs, logins, memory, network, out, search, services, start, swarm, volumes,
 };
 use tokio::runtime::Runtime;
 
@@ -55,6 +55,10 @@ enum Figure {
     Canary,
     /// A search in the output on three nodes, compared with `docker service logs | grep` (needs root)
     Search,
+    /// Costs of the usage history with 100 containers, and a query for a week (needs root)
+    History,
+    /// Time of `ring status` with 1,000 and with 10,000 workers
+    Status,
     /// Backup, restore and move of a volume, compared with restic and rsync (needs root)
     Volumes,
     /// Deployment of a changed image, compared with `docker push` and `docker pull` (needs root and docker-registry)
@@ -222,6 +226,8 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
         Figure::Canary => services::canary::measure(&service_options(arguments), arguments.slices)?,
         Figure::Volumes => volumes::measure(arguments.volume_mib, arguments.volume_files, arguments.rounds)?,
         Figure::Images => images::measure(arguments.image_mb, arguments.rounds)?.into_iter().collect(),
+        Figure::History => history::measure(arguments.rounds)?.into_iter().collect(),
+        Figure::Status => vec![fleet::status::measure(runtime)?],
         Figure::Search => search::measure(arguments.megabytes, arguments.rounds)?.into_iter().collect(),
     })
 }

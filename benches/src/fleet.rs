@@ -4,6 +4,7 @@ pub(crate) mod agents;
 mod delay;
 pub mod indexes;
 mod processes;
+pub mod status;
 mod write_ahead_log;
 
 use std::collections::BTreeMap;

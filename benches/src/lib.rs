@@ -10,6 +10,7 @@ pub mod docker_api;
 pub mod etcd;
 pub mod failover;
 pub mod fleet;
+pub mod history;
 pub mod images;
 pub mod ingress;
 pub mod jobs;

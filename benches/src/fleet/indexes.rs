@@ -53,7 +53,7 @@ pub fn measure(runtime: &Runtime) -> Result<Vec<Table>> {
     Ok(vec![costs, with_fleet(runtime, |cluster, fleet| run_with_faults(runtime, cluster, fleet))?])
 }
 
-fn with_fleet<T>(runtime: &Runtime, work: impl FnOnce(&Cluster, &mut Fleet) -> Result<T>) -> Result<T> {
+pub(super) fn with_fleet<T>(runtime: &Runtime, work: impl FnOnce(&Cluster, &mut Fleet) -> Result<T>) -> Result<T> {
     let cluster = Cluster::loopback_with(3, 0, &Options::default().config(NO_LIMITS))?;
     let mut fleet = runtime.block_on(Fleet::start(&cluster, AGENTS))?;
     let run = Run { cluster: &cluster, runtime, fleet: &fleet, leader: cluster.leader()? };

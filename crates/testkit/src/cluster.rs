@@ -208,7 +208,8 @@ impl Cluster {
         Ok(Self { controls, agents, cli, token: String::new(), own_dir })
     }
 
-    fn log_in(&mut self) -> Result<()> {
+    /// Replaces the token of the administrator.
+    pub fn log_in(&mut self) -> Result<()> {
         self.token = flags::token_in(&json_of(flags::login_request(self.control(0), PASSWORD))?)?;
         self.cli = self.cli.clone().env("RING_TOKEN", &self.token);
         if let Some(pin) = self.control(0).pin()? {
