@@ -28,7 +28,7 @@ pub struct Transfer {
     pub progress: TransferProgress,
     /// Id of the stored backup.
     pub stored: Option<String>,
-    /// That backup is a dump whose end nothing confirms. Requires cluster version 6.
+    /// That backup is an unverified dump. Requires cluster version 6.
     pub is_unverified: bool,
     /// The new name of the volume that a restore has replaced.
     pub kept_as: Option<Name>,

@@ -72,8 +72,8 @@ pub struct BackupPolicy {
 
 impl BackupPolicy {
     /// The warning for a dump with the tag [`StoredBackup::UNVERIFIED`].
-    pub const UNVERIFIED_DUMP: &str = "ring cannot tell whether the dump is complete, because it does not know the format, and a \
-        script can hide a failure; let the script stop at each error (`set -eo pipefail`), and end it with `echo dump complete >&2`";
+    pub const UNVERIFIED_DUMP: &str = "ring cannot tell whether the dump is complete, because its script can hide a failure; let \
+        the script stop at each error (`set -eo pipefail`), and end it with `echo dump complete >&2`";
     /// The default of `max_pause`.
     pub const MAX_PAUSE: Span = Span::seconds(30);
     /// The default of `max_pause` for a dump.
@@ -154,7 +154,7 @@ impl StoredBackup {
     /// The tag of a dump that has probably failed, although its command has succeeded.
     pub const DOUBTFUL: &str = "doubtful";
 
-    /// The tag of a dump whose end neither its content nor its command confirms.
+    /// The tag of a dump from a script that can hide a failure, and has not confirmed it.
     pub const UNVERIFIED: &str = "unverified";
 
     pub fn is_doubtful(&self) -> bool {

@@ -31,7 +31,6 @@ pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), re
         &place.password,
         Arc::clone(&job.progress),
     )?;
-    let has_true_exit_code = dump::has_true_exit_code(&policy.command);
     let (draft, doubt) = match policy.mode {
         BackupMode::Live => (repository.store_folder(&folder.path, None)?, None),
         BackupMode::Pause => {
@@ -40,7 +39,7 @@ pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), re
             (pause::while_frozen(job, volume, &runtime, limit, || repository.store_folder(&folder.path, Some(&live)))??, None)
         }
         BackupMode::Dump => {
-            let session = job.wait(dump::start(job, volume, &*runtime, &request.deployment, policy.command))??;
+            let session = job.wait(dump::start(job, volume, &*runtime, &request.deployment, policy.command.clone()))??;
             dump::store(job, session, policy.max_pause.unwrap_or(BackupPolicy::MAX_SILENCE), &mut repository)?
         }
     };
@@ -48,7 +47,7 @@ pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), re
     let content = request.content.parse::<VolumeId>().ok();
     let mut tags = vec![format!("mode={}", policy.mode), format!("runtime={}", runtime.kind())];
     tags.extend(content.map(|content| format!("{}={content}", StoredBackup::CONTENT)));
-    let is_unverified = doubt.as_ref().is_some_and(|doubt| doubt.has_unknown_end && !has_true_exit_code);
+    let is_unverified = doubt.as_ref().is_some_and(|doubt| dump::can_hide_failure(&policy.command, doubt.has_unknown_end));
     tags.extend(is_unverified.then(|| StoredBackup::UNVERIFIED.to_owned()));
     if let Some(dump::Doubt { complaint, .. }) = doubt
         && let Some(last) = last_trusted_dump(&repository, content)?

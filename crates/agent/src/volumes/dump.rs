@@ -16,25 +16,13 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
 use self::completeness::{Completeness, inspect};
+pub(super) use self::strict_shell::can_hide_failure;
 use super::Result;
 use super::job::{Job, POLL_INTERVAL};
 use super::pipe::{self, Feed};
 
 /// With this last line of its error output, a command vouches for its dump.
 const CONFIRMATION: &str = "dump complete";
-/// These programs write a dump themselves, so their exit code is its result. Any other command can be a script.
-const DUMP_PROGRAMS: [&str; 10] = [
-    "pg_dump",
-    "pg_dumpall",
-    "pg_basebackup",
-    "mysqldump",
-    "mariadb-dump",
-    "mongodump",
-    "redis-cli",
-    "valkey-cli",
-    "sqlite3",
-    "tar",
-];
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// The last bytes of standard error that stay in memory.
 const KEPT_BYTES: usize = 4096;
@@ -46,10 +34,6 @@ pub(super) struct Doubt {
     /// The suspicious message of the command, or an empty text.
     pub(super) complaint: String,
     pub(super) has_unknown_end: bool,
-}
-
-pub(super) fn has_true_exit_code(command: &[String]) -> bool {
-    command.first().and_then(|path| path.rsplit('/').next()).is_some_and(|program| DUMP_PROGRAMS.contains(&program))
 }
 
 pub(super) async fn start(

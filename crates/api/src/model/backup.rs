@@ -25,7 +25,7 @@ pub struct BackupStatus {
     /// The backups omit a folder below the mount.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub incomplete: bool,
-    /// The last backup is a dump whose end nothing confirms.
+    /// The last backup is an unverified dump.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unverified: bool,
     /// One sentence for people if backups have failed, are late or incomplete, or cannot run.
@@ -58,7 +58,7 @@ pub struct Backup {
     /// The dump has probably failed, although its command has succeeded.
     #[serde(default)]
     pub doubtful: bool,
-    /// Neither the content of the dump nor its command confirms its end.
+    /// The dump comes from a script that can hide a failure, and has not confirmed it.
     #[serde(default)]
     pub unverified: bool,
     /// A restore without an id takes this backup. Older releases take the newest one.

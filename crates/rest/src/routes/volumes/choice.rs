@@ -86,7 +86,7 @@ impl<'a> Choice<'a> {
         let needs_consistency = policy.is_some_and(|(_, policy)| policy.mode != BackupMode::Live);
         let own = match selected {
             one if one.is_doubtful() => Some("is much smaller than the dump before it"),
-            one if one.is_unverified() => Some("is a dump whose end ring could not verify"),
+            one if one.is_unverified() => Some("is a dump that ring could not verify"),
             one if needs_consistency && one.tag("mode") == Some(BackupMode::Live) => {
                 Some("is a live copy, unlike those of the policy, so a database in it can be damaged")
             }
