@@ -95,6 +95,11 @@ fn a_healthy_worker_that_answers_500_shows_everywhere() {
         assert!(!stranger.line(line).unwrap().stdout.contains("web"), "{line}");
     }
 
+    for line in ["status -n test --check", "events -n test", "top -n test"] {
+        assert!(stranger.line(line).unwrap().error().unwrap().contains("no access to namespace 'test'"), "{line}");
+    }
+    ring(&cluster, "silence test/web --for 1h");
+    assert!(cluster.get_any("/problems").unwrap()[0]["silenced_until"].is_string(), "the silence of a worker covers its route");
     let own = stranger.line("status --check").unwrap();
     assert!(own.code == Some(0) && own.stdout.trim() == "No problems" && own.stderr.contains("cluster:read"), "{own:?}");
 

@@ -202,12 +202,17 @@ impl State {
     pub fn silenced_until(&self, subject: &Subject, now: Timestamp) -> Option<Timestamp> {
         let namespace = subject.namespace.as_ref().map(|namespace| format!("namespace/{namespace}"));
         let targets = [Some(subject.reference()), namespace, Some(Subject::CLUSTER.reference())];
-        targets
-            .iter()
-            .flatten()
-            .filter_map(|target| self.silences.get(target))
-            .map(|one| one.until)
-            .max()
-            .filter(|end| now < *end)
+        let own = targets.iter().flatten().filter_map(|target| self.silences.get(target));
+        let of_workers = self.silences.values().filter(|one| self.is_worker_of(&one.target, subject));
+        own.chain(of_workers).map(|one| one.until).max().filter(|end| now < *end)
+    }
+
+    /// Whether the target of a silence is a worker with this route.
+    fn is_worker_of(&self, target: &str, route: &Subject) -> bool {
+        let Some(namespace) = route.namespace.as_ref().filter(|_| route.kind == SubjectKind::Route) else { return false };
+        let name =
+            target.strip_prefix(&format!("{}/{namespace}/", SubjectKind::Deployment)).and_then(|name| Name::new(name).ok());
+        let worker = name.and_then(|name| self.deployment_named(namespace, &name));
+        worker.is_some_and(|one| one.spec.routes.iter().any(|own| own.key().to_string() == route.name))
     }
 }

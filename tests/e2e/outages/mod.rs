@@ -76,7 +76,7 @@ fn count_requests_of_two_ingress_nodes(site: &Site) {
         let (failed, slow) = (found("--status 5xx")?, found("--slower 2900ms")?);
         let all = found("")?.lines().count() as u64;
         ensure!((failed.lines().count(), slow.matches("/report").count()) == (100, 10) && all >= 1000, "{failed}{slow}");
-        ensure!(EDGES.iter().all(|edge| slow.matches(&format!("-> {edge} ->")).count() == 5), "{slow}");
+        ensure!(EDGES.iter().all(|edge| slow.matches(&format!("-> ingress {edge} -> web/")).count() == 5), "{slow}");
         let usage = site.net.cluster.cli().json(["top", "count/web", "--since", "1h", "-o", "json"])?;
         let total = &usage["series"][0]["total"];
         ensure!(total["requests"] == all && total["errors"] == 100, "{all}: {usage}");

@@ -158,7 +158,7 @@ pub(crate) async fn status(client: &Client, format: Format, namespace: Option<&s
     let status = match client.cluster().await {
         // A token for one namespace cannot read the cluster, but its own problems.
         Err(error) if error.status() == Some(403) && !format.is_for_programs() => {
-            let problems = client.problems(namespace).await.map_err(|_| error)?;
+            let problems = client.problems(namespace).await.map_err(|own| if namespace.is_some() { own } else { error })?;
             let reply = Reply::line(problem_list(&problems)).exit(u8::from(check && problems.iter().any(|one| one.critical)));
             return Ok(reply.note("these are only the problems that this token may read; the rest needs the scope cluster:read"));
         }

@@ -32,7 +32,7 @@ pub(crate) async fn run(client: &Client, args: SilenceArgs) -> Result<Reply, Cli
     let duration = if args.end { Span::ZERO } else { args.duration };
     let silence = client.put_silence(&target, duration).await.map_err(or_too_old)?;
     Ok(Reply::line(if duration == Span::ZERO {
-        format!("{} has no silence", silence.target)
+        format!("{} sends alerts again, unless another silence covers it", silence.target)
     } else {
         format!("{} sends no new alerts until {}", silence.target, format_time(silence.until))
     }))

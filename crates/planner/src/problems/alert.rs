@@ -1,7 +1,7 @@
 //! The texts of alerts.
 
-use ring_state::{Phase, Problem, State, Subject, Symptom, rounded};
-use ring_types::{Name, ProblemKind, ReleaseStatus, SubjectKind, Timestamp};
+use ring_state::{Deployment, Phase, Problem, State, Subject, Symptom, rounded};
+use ring_types::{Kind, Name, ProblemKind, ReleaseStatus, SubjectKind, Timestamp};
 
 use super::release_before;
 
@@ -44,7 +44,8 @@ pub(super) fn resolved(state: &State, problem: &Problem, ended_at: Timestamp) ->
 fn is_gone(state: &State, subject: &Subject, names: Option<&(&Name, Name)>) -> bool {
     match (subject.kind, names) {
         (SubjectKind::Deployment, Some((namespace, name))) => {
-            state.deployment_named(namespace, name).is_none_or(|one| one.stopped || one.deleting || one.desired_replicas() == 0)
+            let is_idle = |one: &Deployment| one.spec.kind == Kind::Worker && one.desired_replicas() == 0;
+            state.deployment_named(namespace, name).is_none_or(|one| one.stopped || one.deleting || is_idle(one))
         }
         (SubjectKind::Volume, Some((namespace, name))) => state.volume_named(namespace, name).is_none(),
         (SubjectKind::Route, _) => !state.route_list().iter().any(|route| route.name == subject.name && route.ready > 0),

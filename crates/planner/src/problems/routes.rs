@@ -95,8 +95,7 @@ impl RouteWatch {
             let is_down = down.contains(&&worker(route));
             let is_starting = route.ready == 0 && !is_down && !is_stopped && now < streak.since + pace.minutes(1);
             let found = streak.inherited.clone().unwrap_or_else(|| errors(state, route, streak, is_recent(streak)));
-            let is_covered = is_down || state.silenced_until(&worker(route), now).is_some();
-            (!is_starting).then_some(Symptom { is_covered, ..found })
+            (!is_starting).then_some(Symptom { is_covered: is_down, ..found })
         });
         // A request waits for an instance before it gets status 503.
         let slow = slow.into_iter().filter(|rates| !self.down_at.contains_key(&rates.route));
@@ -129,19 +128,22 @@ fn errors(state: &State, route: &ListedRoute, streak: &Streak, is_recent: bool) 
         _ => "is ready, but its requests fail",
     };
     let stopped = stopped_workers(state, &route.namespace);
-    let cause = route.problem.clone().unwrap_or_else(|| format!("{worker} {answer}{stopped}"));
+    // The probe of a check can quote output, but that of a port cannot.
+    let has_no_check = state.deployment(route.deployment_id).is_some_and(|one| one.spec.health_checks.is_empty());
+    let unproven = state.live_instances_of(route.deployment_id).find_map(|one| one.health.as_ref()?.unproven.clone());
+    let unproven = unproven.filter(|text| !text.is_empty()).map(|text| format!("{worker} runs, but {text}"));
+    let quotes_output = unproven.is_some() && !has_no_check;
+    let cause = route.problem.clone().or(unproven).unwrap_or_else(|| format!("{worker} {answer}{stopped}"));
     let next = if route.ready == 0 {
         format!("ring events {worker}")
     } else if !is_recent {
         format!("ring logs {worker} --requests --tail 20")
-    } else if streak.is_hanging {
-        format!("ring logs {worker} --since 10m --tail 20")
     } else {
         format!("ring logs {worker} --requests --status failed --since 10m")
     };
     let summary = format!("fails up to {} % of its requests", streak.peak_percent);
     let found = Symptom::new(ProblemKind::RouteErrors, subject(route), summary, cause, next);
-    Symptom { since: Some(streak.since), ..found }
+    Symptom { since: Some(streak.since), quotes_output, ..found }
 }
 
 /// A stopped database is no problem by itself, but the likely cause of errors beside it.

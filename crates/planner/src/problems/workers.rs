@@ -124,12 +124,20 @@ impl Facts<'_> {
 
     fn repeated_crashes(&self) -> Option<Symptom> {
         let was_killed = self.crashes.last()?.kind == TimelineKind::MemoryKill;
-        if !self.crashed_within(3) || (!was_killed && self.count() < MANY_CRASHES) {
+        if !self.crashed_within(3) || (!was_killed && self.count() < MANY_CRASHES) || self.were_announced() {
             return None;
         }
         let summary = if was_killed { "has run out of memory" } else { "crashes repeatedly" };
         let (cause, next) = (self.describe_crashes()?, self.next_after_crash());
         Some(Symptom::new(ProblemKind::WorkerCrashes, Subject::of(self.worker), summary, cause, next))
+    }
+
+    /// The crashes belong to an outage with its own alert. As a further problem, they would delay its end.
+    fn were_announced(&self) -> bool {
+        let subject = Subject::of(self.worker);
+        let mut ends = self.state.timeline_of(&subject).filter(|one| one.kind == TimelineKind::Resolved);
+        self.state.problem(&Problem::key_of(&subject, PART)).is_some_and(|stored| stored.announced_critical)
+            || ends.next().zip(self.crashes.last()).is_some_and(|(end, crash)| end.at >= crash.last_at)
     }
 
     fn count(&self) -> u32 {

@@ -75,6 +75,7 @@ fn an_hour_of_crashes_with_an_election_gives_one_down_and_one_ok() {
     assert!(watched.messages[0].contains("exited with code 3") && watched.messages[0].contains("next: ring logs ns/web"));
     watched.run(900, |_| {});
     assert_eq!(watched.labels(), ["DOWN", "OK"], "{:#?}", watched.messages);
+    assert!(!watched.messages[1].contains("repeatedly"), "the end names the announced problem: {}", watched.messages[1]);
     let subject = Subject::of(&watched.world.deployment(id));
     let exits: Vec<_> = watched.world.state.timeline_of(&subject).filter(|one| one.kind == TimelineKind::Exit).collect();
     let end = watched.world.state.timeline_of(&subject).find(|one| one.kind == TimelineKind::Resolved).unwrap();
@@ -229,4 +230,17 @@ fn a_run_that_hangs_is_a_problem_after_an_hour() {
         of_workloads(&world.state, world.now, Pace::default()).into_iter().map(|one| one.kind).collect::<Vec<_>>()
     };
     assert_eq!([0, 61, 1800, 1800].map(&mut kinds_after), [vec![], vec![], vec![], vec![ProblemKind::RunFailed]]);
+}
+
+#[test]
+fn a_schedule_recovers_with_its_next_good_run() {
+    let (mut watched, _) = Watched::new();
+    watched.world.create(Specification { schedule: Some(Schedule::new("* * * * *")), ..job("report") });
+    watched.run(240, |world| {
+        for id in world.state.runs_of(&name("ns"), &name("report")).map(|run| run.id).collect::<Vec<_>>() {
+            end_running(world, id, &ExitOutcome::Code(1));
+        }
+    });
+    watched.run(400, |_| {});
+    assert_eq!(watched.labels(), ["WARN", "OK"], "{:#?}", watched.messages);
 }

@@ -153,6 +153,12 @@ impl Caller {
         }
         Err(ApiError::forbidden(format!("the token gives no access to namespace '{namespace}'")).with_denied_namespace(namespace))
     }
+
+    /// For a list whose empty answer would mean that all is well.
+    pub(crate) fn require_filtered_namespaces(&self, query: &str) -> Result<()> {
+        let wanted = ring_api::query::namespaces(query);
+        wanted.iter().filter_map(|name| Name::new(name).ok()).try_for_each(|name| self.require_namespace(&name))
+    }
 }
 
 /// No local user has a colon in the name.

@@ -46,6 +46,7 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
         ("until" = Option<String>, Query), ("points" = Option<bool>, Query)),
     responses((status = 200, body = UsageHistory), (status = 400, body = Problem)))]
 async fn get_usage(Shared(app): Shared<App>, caller: Caller, view: StateView, Query(query): Query) -> Result<Json<UsageHistory>> {
+    caller.require_filtered_namespaces(&query)?;
     let query = HistoryQuery::parse(&query)?;
     let is_wanted =
         |name: &Name| caller.may_access_namespace(name) && query.namespace.as_ref().is_none_or(|one| one == name.as_str());

@@ -33,6 +33,7 @@ async fn list_problems(
     StateView { state, .. }: StateView,
     Query(query): Query,
 ) -> Result<Json<Vec<OpenProblem>>> {
+    caller.require_filtered_namespaces(&query)?;
     let is_wanted = namespace_filter(caller.clone(), &query);
     let list = tokio::task::spawn_blocking(move || {
         let is_visible =

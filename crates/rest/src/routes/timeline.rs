@@ -37,6 +37,7 @@ async fn list_events(
     StateView { state, .. }: StateView,
     Query(query): Query,
 ) -> Result<Json<Vec<TimelineEvent>>> {
+    caller.require_filtered_namespaces(&query)?;
     let query = HistoryQuery::parse(&query)?;
     if !state.has(Feature::Problems) {
         let error =

@@ -10,6 +10,7 @@ use crate::commands::deployment::lookup::find_in;
 use crate::commands::past::{incomplete, or_too_old, split_names};
 use crate::error::CliError;
 use crate::output::Reply;
+use crate::resolve::short_id;
 use crate::rows::{latency, printable};
 use crate::time::format_time;
 
@@ -48,6 +49,8 @@ fn line(request: &LoggedRequest) -> String {
     let target = format!("{} {}{}", text(&request.method), text(&request.host), text(&request.path));
     let attempts = request.attempts.map(|count| format!(", {count} attempts")).unwrap_or_default();
     let error = request.error.as_ref().map(|error| format!(": {}", error.trim_end())).unwrap_or_default();
-    let path = format!("{} -> {} -> {}{attempts}{error}", text(&request.client), request.node, request.deployment);
+    let instance = request.instance.map(|id| format!("/{}", short_id(id))).unwrap_or_default();
+    let (client, worker) = (text(&request.client), &request.deployment);
+    let path = format!("{client} -> ingress {} -> {worker}{instance}{attempts}{error}", request.node);
     printable(&format!("{}  {status}  {:>6}  {}  {path}", format_time(request.time), latency(request.duration_ms), target.trim()))
 }
