@@ -121,6 +121,10 @@ fn a_script_that_hides_the_failure_of_its_dump_displaces_no_backup() {
         ("tar -cb1 \"$0\" 2>/dev/null | head -c -3", "its archive breaks off"),
         ("(seq 900; echo 'dump: error: lost' >&2; exit 1) | base64", "has printed an error (dump: error: lost)"),
         (&format!("{WHOLE}; seq 900; echo 'dump: error: no such database' >&2"), "has printed an error"),
+        (
+            "echo 'pg_dump: error: no database' >&2; seq 9000; seq 9000 >&2; echo dump complete >&2",
+            "(pg_dump: error: no database)",
+        ),
         (WHOLE, "less than a tenth of the size"),
         ("(seq 10; echo cut >&2; exit 1) | base64", "less than half the size"),
         ("(echo refused >&2; exit 1) 2>&1 | gzip", "less than a tenth of the size"),

@@ -23,6 +23,8 @@ use super::pipe::{self, Feed};
 
 /// With this last line of its error output, a command vouches for its dump.
 const CONFIRMATION: &str = "dump complete";
+/// An error of one of these programs fails even a confirmed dump, because `set -e` ignores many failures.
+const CLIENTS: [&str; 8] = ["pg_dump", "pg_dumpall", "pg_basebackup", "psql", "mysqldump", "mariadb-dump", "mysql", "tar"];
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// The last bytes of standard error that stay in memory.
 const KEPT_BYTES: usize = 4096;
@@ -82,6 +84,7 @@ pub(super) fn store(job: &Job, session: ExecSession, limit: Span, repository: &m
 /// If the upload ends first, it has an error of its own.
 async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Result<Option<Doubt>, String> {
     let (mut has_output, mut errors, (mut inspector, copy)) = (false, Vec::new(), pipe::open());
+    let mut client_error = None;
     let inspection = spawn_blocking(move || inspect(copy));
     let silent =
         |_| format!("the dump command has printed nothing for {limit}: check whether it waits for a lock, or raise max_pause");
@@ -100,6 +103,7 @@ async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Resu
             }
             ExecEvent::Stderr(bytes) => {
                 errors.extend_from_slice(&bytes);
+                client_error = client_error.or_else(|| error_of_client(&errors));
                 errors.drain(..errors.len().saturating_sub(KEPT_BYTES));
             }
             ExecEvent::Exited(0) if has_output => {
@@ -107,6 +111,10 @@ async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Resu
                     (main_message(&errors), errors.trim_ascii_end().ends_with(CONFIRMATION.as_bytes()));
                 let _ = inspector.close().await;
                 return match inspection.await.unwrap_or(Ok(Completeness::Unknown)) {
+                    Ok(_) if client_error.is_some() => Err(format!(
+                        "the dump command has printed an error{}: check backup.command",
+                        client_error.unwrap_or_default()
+                    )),
                     Ok(_) if !is_confirmed && String::from_utf8_lossy(&errors).lines().any(reports_error) => Err(format!(
                         "the dump command has printed an error{complaint}: check backup.command; if the dump is complete, {}",
                         how_to_confirm()
@@ -136,8 +144,22 @@ async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Resu
     Err("the dump broke off without an exit code: start the backup again".into())
 }
 
+/// Before `&&`, a loop would continue after a failure. Without the brackets, a list with `&&` would.
 pub(super) fn how_to_confirm() -> String {
-    format!("write it as [sh, -c, 'COMMAND && echo {CONFIRMATION} >&2']")
+    format!("write it as [sh, -c, '(COMMAND); echo {CONFIRMATION} >&2']")
+}
+
+fn error_of_client(errors: &[u8]) -> Option<String> {
+    let is_client = |line: &&str| line.split_once(": ").is_some_and(|(program, _)| CLIENTS.contains(&program));
+    let text = String::from_utf8_lossy(errors);
+    // The rest of a line can show that it is harmless.
+    let line = text
+        .rsplit_once('\n')?
+        .0
+        .lines()
+        .filter(is_client)
+        .find(|line| reports_error(line) || line.ends_with("previous errors"))?;
+    Some(main_message(line.as_bytes()))
 }
 
 /// Warnings and progress messages of database clients lack these words.

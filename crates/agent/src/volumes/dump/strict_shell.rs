@@ -108,6 +108,8 @@ mod tests {
                 ("-ec", "false; echo late | cat", "", 1),
                 ("-c", "set +o pipefail; false | echo accepted", "accepted\n", 0),
                 ("-c", "(exit 5); echo dump complete", "", 5),
+                ("-c", "(for a in false true; do $a; done); echo dump complete", "", 1),
+                ("-c", "(false && true); echo dump complete", "", 1),
                 ("-c", "false | cat\necho dump complete", "", 1),
                 ("-c", "false || true; echo dump complete", "dump complete\n", 0),
                 ("-c", "echo rest & exit 4", "rest\n", 4),
