@@ -112,7 +112,7 @@ fn no_instance_starts_without_a_disk_inside_its_folder(control: &Server, agent: 
     assert_eq!(agent.ok("ls -A /swapped; wc -l </inner/starts; touch /swapped/.ring-accept").unwrap(), "2");
     wait_status(control, "app", "running");
 
-    // The cluster knows nothing of the data of a namespace that is created again.
+    // The folder also counts for a namespace that is created again.
     let mut again = app;
     again["namespace"] = "again".into();
     let has_message =
@@ -120,7 +120,7 @@ fn no_instance_starts_without_a_disk_inside_its_folder(control: &Server, agent: 
     control.ok("ring rm test/app; ring namespace create again; ring namespace security again privileged").unwrap();
     apply(control, [again.clone()]);
     let deleted = control.ok("ring deployment wait again/app && ring namespace delete again --all --yes 2>&1").unwrap();
-    assert!(deleted.contains(&format!("the folder /srv/app of app stays on {}", agent.name())), "{deleted}");
+    assert!(deleted.contains(&format!("host folder /srv/app of app: stays on {}", agent.name())), "{deleted}");
     agent.ok("umount --lazy /srv/app/db && umount --lazy /srv/app/db").unwrap();
     control.ok("ring namespace create again; ring namespace security again privileged").unwrap();
     apply(control, [again]);
