@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ring_state::{Problem, ProblemChange, State, Symptom};
-use ring_types::{NodeStatus, ProblemKind, ProblemSource, SubjectKind, Timestamp};
+use ring_types::{NodeStatus, ProblemSource, SubjectKind, Timestamp};
 
 use super::{Pace, alert, workers};
 
@@ -51,7 +51,7 @@ impl Tracker {
             match stored.ended_at {
                 None if is_unknown(state, &stored.symptom) => {}
                 None => changes.push(ProblemChange::End { key, at: workers::recovered_at(state, &stored.symptom) }),
-                Some(_) if now < stored.updated_at + self.pace.minutes(good_minutes(stored)) => {}
+                Some(_) if now < stored.updated_at + self.pace.minutes(2) => {}
                 Some(_) if stored.announced_at.is_none() => changes.push(ProblemChange::Resolve { key, text: String::new() }),
                 Some(at) => messages.push(ProblemChange::Resolve { key, text: alert::resolved(state, stored, at) }),
             }
@@ -89,11 +89,6 @@ impl Tracker {
         }
         Vec::new()
     }
-}
-
-/// A leak kills a worker again and again, with long pauses.
-fn good_minutes(problem: &Problem) -> u64 {
-    if problem.symptom.kind == ProblemKind::WorkerCrashes && !problem.announced_critical { 15 } else { 2 }
 }
 
 /// A silent node reports nothing about its disk or its runtimes, which is no recovery.

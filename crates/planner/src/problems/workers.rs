@@ -16,7 +16,8 @@ const MANY_CRASHES: u32 = 4;
 /// By the namespace and the name of the deployment.
 pub(super) type Crashes<'a> = BTreeMap<(&'a Name, &'a str), Vec<&'a TimelineEntry>>;
 
-/// The entries of the timeline count each exit. A sample of the status could miss a whole crash loop.
+/// The entries of the timeline count each exit. A sample of the status could miss a whole crash loop. The period is long, because
+/// a leak kills a worker again and again, with pauses.
 pub(super) fn recent_crashes(state: &State, now: Timestamp, pace: Pace) -> Crashes<'_> {
     let mut crashes = Crashes::new();
     for entry in state.timeline_since(now - pace.minutes(15)) {
@@ -98,7 +99,7 @@ impl Facts<'_> {
         let Self { state, worker, update, .. } = *self;
         let desired = update.map_or(u32::MAX, Deployment::desired_replicas).min(worker.desired_replicas());
         let ready = stable_count(state, worker) + update.map_or(0, |child| stable_count(state, child));
-        let loops = self.open == Some(ProblemKind::WorkerDown) && desired == 1 && self.count() > 2 && self.crashed_within(1);
+        let loops = self.open == Some(ProblemKind::WorkerDown) && desired == 1 && self.count() > 2 && self.has_just_crashed();
         let faulty = std::iter::once(worker).chain(update.filter(|_| ready == 0)).find(|one| has_fault(state, one));
         let version = faulty.or(update).unwrap_or(worker);
         let failing = failing_check(state, version).filter(|_| faulty.is_some());
@@ -124,7 +125,7 @@ impl Facts<'_> {
 
     fn repeated_crashes(&self) -> Option<Symptom> {
         let was_killed = self.crashes.last()?.kind == TimelineKind::MemoryKill;
-        if !self.crashed_within(3) || (!was_killed && self.count() < MANY_CRASHES) || self.were_announced() {
+        if (!was_killed && self.count() < MANY_CRASHES) || self.were_announced() {
             return None;
         }
         let summary = if was_killed { "has run out of memory" } else { "crashes repeatedly" };
@@ -144,8 +145,8 @@ impl Facts<'_> {
         self.crashes.iter().fold(0, |sum, entry| sum.saturating_add(entry.count))
     }
 
-    fn crashed_within(&self, minutes: u64) -> bool {
-        self.crashes.last().is_some_and(|last| self.now < last.last_at + self.pace.minutes(minutes))
+    fn has_just_crashed(&self) -> bool {
+        self.crashes.last().is_some_and(|last| self.now < last.last_at + self.pace.minutes(1))
     }
 
     fn describe_crashes(&self) -> Option<String> {

@@ -11,6 +11,10 @@ use crate::problem::rounded;
 use crate::refusal::reason;
 use crate::{EventLevel, HookObject, Problem, ProblemChange, ProblemCommand, Reply, Row, RowKey, Silence, Symptom, limits};
 
+const fn severity(is_critical: bool) -> &'static str {
+    if is_critical { "critical" } else { "warning" }
+}
+
 impl Tx<'_> {
     pub(super) fn apply_problem_command(&mut self, command: &ProblemCommand) -> CommandResult {
         match command {
@@ -78,7 +82,7 @@ impl Tx<'_> {
 
     fn announce(&mut self, problem: &Problem, text: &str) {
         let Symptom { kind, subject, .. } = &problem.symptom;
-        self.emit_problem(HookKind::ProblemOpened, problem, if kind.is_critical() { "critical" } else { "warning" }, text);
+        self.emit_problem(HookKind::ProblemOpened, problem, (None, severity(kind.is_critical())), text);
         let is_worker = matches!(kind, ProblemKind::WorkerDown | ProblemKind::WorkerDegraded | ProblemKind::WorkerCrashes);
         let names = subject.namespace.as_ref().zip(Name::new(&subject.name).ok());
         let worker = names.and_then(|(namespace, name)| self.state.deployment_named(namespace, &name)).cloned();
@@ -91,20 +95,22 @@ impl Tx<'_> {
 
     fn resolve(&mut self, problem: &Problem, ended_at: Timestamp, text: &str) {
         if problem.announced_at.is_some() && !text.is_empty() {
-            self.emit_problem(HookKind::ProblemResolved, problem, "resolved", text);
+            let levels = (Some(severity(problem.announced_critical)), "resolved");
+            self.emit_problem(HookKind::ProblemResolved, problem, levels, text);
         }
         let message = format!("ended after {}: {}", rounded(ended_at.since(problem.since)), problem.symptom.summary);
-        self.record_at(
-            Happening::new(problem.symptom.subject.clone(), TimelineKind::Resolved, EventLevel::Info, message),
-            ended_at,
-        );
+        // The start of a short problem is written after its end, because it waits for a second observation.
+        let starts = self.state.timeline_of(&problem.symptom.subject).filter(|one| one.kind == TimelineKind::Problem);
+        let at = starts.map(|one| one.last_at).filter(|at| *at <= problem.updated_at).fold(ended_at, Timestamp::max);
+        self.record_at(Happening::new(problem.symptom.subject.clone(), TimelineKind::Resolved, EventLevel::Info, message), at);
         self.delete(RowKey::Problem(problem.key()));
     }
 
-    fn emit_problem(&mut self, kind: HookKind, problem: &Problem, after: &str, text: &str) {
+    fn emit_problem(&mut self, kind: HookKind, problem: &Problem, (before, after): (Option<&str>, &str), text: &str) {
         let object = HookObject::Problem { subject: problem.symptom.subject.clone(), key: problem.key() };
         let (after, reason) = (Some(after.to_owned()), problem.symptom.kind.to_string());
-        self.emit(WebhookEvent { after, reason, message: text.to_owned(), ..WebhookEvent::new(kind, object) });
+        let before = before.map(str::to_owned);
+        self.emit(WebhookEvent { before, after, reason, message: text.to_owned(), ..WebhookEvent::new(kind, object) });
     }
 
     fn put_problem(&mut self, problem: Problem) {
