@@ -32,6 +32,9 @@ const MAX_UNCOMMITTED: usize = 2 * limits::RESULTS_PER_ENTRY;
 /// Longest time between two checks for due deliveries.
 const MAX_WAIT: Duration = Duration::from_mins(1);
 
+/// Longest time for which a failure of a chat holds back a new alert.
+const MAX_CHAT_PAUSE: Span = Span::seconds(60);
+
 /// One attempt to deliver an event to a webhook.
 #[derive(Clone, Debug)]
 pub struct DeliveryAttempt {
@@ -118,7 +121,7 @@ struct DeliveryLoop<C> {
     state: State,
     /// Webhooks with an attempt in progress.
     in_flight: BTreeSet<WebhookId>,
-    /// Webhooks whose receivers asked for a pause, with its end. A new leader starts without these pauses.
+    /// Webhooks that have a pause, with its end. A new leader starts without these pauses.
     paused_until: BTreeMap<WebhookId, Timestamp>,
     attempts: JoinSet<FinishedAttempt>,
     /// Results that are not in the local state yet. Their deliveries are not attempted again.
@@ -213,6 +216,11 @@ impl<C: Cluster> DeliveryLoop<C> {
     fn record_result(&mut self, (DeliveryAttempt { webhook, delivery, merged, .. }, result): FinishedAttempt) {
         self.in_flight.remove(&webhook.id);
         let (now, failed) = (self.cluster.now(), result.err());
+        // Each merged delivery has its own time for the next attempt, and would repeat the whole message.
+        if failed.is_some() && !merged.is_empty() {
+            let pause = self.controller.options.deliveries.backoff(delivery.attempts + 1).min(MAX_CHAT_PAUSE);
+            self.paused_until.insert(webhook.id, now + pause);
+        }
         for one in std::iter::once(&delivery).chain(&merged) {
             // A delivery that has only joined another one does not use up its own attempts.
             if failed.is_none() || merged.is_empty() || one.due <= Some(now) {

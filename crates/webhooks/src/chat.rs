@@ -12,23 +12,60 @@ use super::payload::object;
 const MAX_UNITS: usize = 1800;
 const MAX_BYTES: usize = 3800;
 
-/// One text for these events, which are in their order. Only the last event of a problem counts.
-pub(super) fn message(events: &[&HookEvent]) -> String {
+/// The importance of an event for the reader, the highest first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Down,
+    EndOfDown,
+    Other,
+    EndOfWarning,
+}
+
+fn rank(event: &HookEvent) -> Rank {
+    let is_critical = |level: &Option<String>| level.as_deref() == Some("critical");
+    match event.kind {
+        HookKind::ProblemOpened if is_critical(&event.after) => Rank::Down,
+        HookKind::ProblemResolved if is_critical(&event.before) => Rank::EndOfDown,
+        HookKind::ProblemResolved => Rank::EndOfWarning,
+        _ => Rank::Other,
+    }
+}
+
+/// `events` are in the order of their times. Only the last event of a problem counts.
+fn by_rank<'a>(events: &[&'a HookEvent]) -> Vec<&'a HookEvent> {
     let mut seen = BTreeSet::new();
     let is_last =
-        |event: &&&HookEvent| if let HookObject::Problem { key, .. } = &event.object { seen.insert(key.clone()) } else { true };
-    let mut parts: Vec<_> =
-        events.iter().rev().filter(is_last).map(|event| (event.after.as_deref() != Some("critical"), text(event))).collect();
-    parts.reverse();
-    parts.sort_by_key(|(is_minor, _)| *is_minor);
-    let whole = parts.iter().map(|(_, text)| text.as_str()).collect::<Vec<_>>().join("\n\n");
-    if cut(&whole).len() == whole.len() {
+        |event: &&HookEvent| if let HookObject::Problem { key, .. } = &event.object { seen.insert(key.clone()) } else { true };
+    let mut last: Vec<_> = events.iter().copied().rev().filter(is_last).collect();
+    last.reverse();
+    last.sort_by_key(|event| rank(event));
+    last
+}
+
+pub(super) fn is_urgent(events: &[&HookEvent]) -> bool {
+    by_rank(events).first().is_some_and(|event| rank(event) == Rank::Down)
+}
+
+/// One text for these events. If it is too long, the first lines of outages count most, then their details, then the rest.
+pub(super) fn message(events: &[&HookEvent]) -> String {
+    let events = by_rank(events);
+    let texts: Vec<_> = events.iter().map(|event| text(event)).collect();
+    let fits = |text: &str| cut(text).len() == text.len();
+    let whole = texts.join("\n\n");
+    if fits(&whole) {
         return whole;
     }
-    let brief = match parts.as_slice() {
-        [(_, only)] => only.clone(),
-        _ => parts.iter().filter_map(|(_, text)| text.lines().next()).collect::<Vec<_>>().join("\n"),
-    };
+    let mut parts: Vec<_> = texts.iter().map(|text| text.lines().next().unwrap_or_default()).collect();
+    let outages = events.partition_point(|event| rank(event) <= Rank::EndOfDown);
+    for (index, text) in texts.iter().enumerate() {
+        let first_line = std::mem::replace(&mut parts[index], text);
+        let needed = if index < outages { &parts[..outages] } else { &parts[..] };
+        if texts.len() > 1 && !fits(&needed.join("\n")) {
+            parts[index] = first_line;
+            break;
+        }
+    }
+    let brief = parts.join("\n");
     let shown = cut(&brief);
     let mark = if shown.len() < brief.len() { "…" } else { "" };
     format!("{shown}{mark}\n{} in all; next: ring status", counted(parts.len(), "change"))
@@ -112,6 +149,22 @@ mod tests {
         let events: Vec<_> =
             (0..40).map(|n| event(&n.to_string(), "critical", &format!("DOWN w{n}\n{}", "x".repeat(99)))).collect();
         let text = message(&events.iter().collect::<Vec<_>>());
-        assert!(text.ends_with("DOWN w39\n40 changes in all; next: ring status") && !text.contains("xx"), "{text}");
+        assert!(text.starts_with("DOWN w0\nxx"), "{text}");
+        assert!(text.ends_with("DOWN w38\nDOWN w39\n40 changes in all; next: ring status"), "{text}");
+    }
+
+    #[test]
+    fn warnings_never_displace_the_cause_or_the_end_of_an_outage() {
+        let filler = "x".repeat(80);
+        let mut events: Vec<_> = (0..60)
+            .map(|n| event(&n.to_string(), if n % 2 == 0 { "resolved" } else { "warning" }, &format!("minor {n} {filler}")))
+            .collect();
+        events.insert(30, event("web", "critical", "DOWN web\ncause: exited with code 3\nnext: ring logs web"));
+        events.push(HookEvent { before: Some("critical".to_owned()), ..event("db", "resolved", "OK db") });
+        let events: Vec<_> = events.iter().collect();
+        let text = message(&events);
+        assert!(text.starts_with("DOWN web\ncause: exited with code 3\nnext: ring logs web\nOK db\nminor 1 "), "{text}");
+        assert!(text.ends_with("…\n62 changes in all; next: ring status") && is_urgent(&events), "{text}");
+        assert!(!is_urgent(&[events[30], &event("web", "resolved", "OK web")]));
     }
 }

@@ -91,9 +91,10 @@ impl HttpDeliverer {
                 post(url, chat::discord(&chat::message(&events)))
             }
             WebhookFormat::Ntfy => {
-                let is_critical = events.last().is_some_and(|event| event.after.as_deref() == Some("critical"));
                 let request = client.post(url()?).header(CONTENT_TYPE, "text/plain; charset=utf-8").header("X-Title", "ring");
-                request.header("X-Priority", if is_critical { "high" } else { "default" }).body(chat::message(&events))
+                request
+                    .header("X-Priority", if chat::is_urgent(&events) { "high" } else { "default" })
+                    .body(chat::message(&events))
             }
         })
     }
