@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use jiff::civil::DateTime;
+use jiff::civil::{DateTime, Time};
 use jiff::tz::TimeZone;
 use ring_types::{Span, Timestamp};
 
@@ -47,12 +47,20 @@ fn parse_since_in(text: &str, zone: &TimeZone) -> Result<Timestamp, String> {
     if let Ok(time) = text.parse::<Timestamp>() {
         return Ok(time);
     }
-    let local = text.parse::<DateTime>().and_then(|local| zone.to_timestamp(local));
+    let of_day = text.parse::<Time>().ok().filter(|_| text.find(':') == Some(2));
+    let local =
+        of_day.map_or_else(|| text.parse::<DateTime>(), |time| last_occurrence(time, zone.to_datetime(jiff::Timestamp::now())));
+    let local = local.and_then(|local| zone.to_timestamp(local));
     local.map(|time| Timestamp(time.as_millisecond())).map_err(|_| {
         format!(
-            "'{text}' is not a time: write a duration such as 10m, a local time such as '2026-12-18 15:15:18', or an RFC 3339 time"
+            "'{text}' is not a time: write a duration such as 10m, a local time such as 03:00 or '2026-12-18 15:15:18', or an RFC 3339 time"
         )
     })
+}
+
+fn last_occurrence(time: Time, now: DateTime) -> Result<DateTime, jiff::Error> {
+    let today = now.date().to_datetime(time);
+    if today <= now { Ok(today) } else { today.yesterday() }
 }
 
 /// Parses a duration with a unit.
@@ -107,8 +115,15 @@ mod tests {
     }
 
     #[test]
+    fn a_time_of_day_is_its_last_occurrence() {
+        let at = |time: &str| last_occurrence(time.parse().unwrap(), "2026-04-12 09:00".parse().unwrap()).unwrap().to_string();
+        assert_eq!([at("03:00"), at("23:30")], ["2026-04-12T03:00:00", "2026-04-11T23:30:00"]);
+        assert!(now().since(parse_since("03:00").unwrap()) <= Span::seconds(25 * 3600));
+    }
+
+    #[test]
     fn an_invalid_time_reports_the_accepted_formats() {
-        for text in ["yesterday", "2026-13-01", "15:15:18", ""] {
+        for text in ["yesterday", "2026-13-01", "25:15", "15", ""] {
             let error = parse_since_in(text, &east()).unwrap_err();
             assert!(error.contains(text) && error.contains("10m") && error.contains("RFC 3339"), "{error}");
         }

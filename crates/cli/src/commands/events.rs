@@ -8,7 +8,7 @@ use ring_api::model::{EventLevel, TimelineEvent};
 use ring_api::query::HistoryQuery;
 use ring_types::{Span, SubjectKind, TimelineKind};
 
-use super::past::{Selection, namespace_warnings, or_too_old};
+use super::past::{Selection, namespace_warnings, or_too_old, unknown_names};
 use crate::error::CliError;
 use crate::format::{Format, OutputArgs};
 use crate::output::{ListView, Reply, print_or_fail};
@@ -47,10 +47,11 @@ pub(crate) async fn run(client: &Client, args: EventsArgs) -> Result<Reply, CliE
     if args.follow {
         return follow(client, query, events, format).await;
     }
-    let warnings = namespace_warnings(client, query.namespace.as_deref()).await;
     if events.is_empty() && !format.is_for_programs() {
+        let warnings = unknown_names(client, &query).await;
         return Ok(Reply::default().note("no matching events; ring keeps them for 14 days").warn(warnings));
     }
+    let warnings = namespace_warnings(client, query.namespace.as_deref()).await;
     let earlier =
         (args.limit.is_none() && query.limit == Some(events.len() as u32)).then(|| "show earlier events with --since".to_owned());
     let notes = [earlier, next_step(&events)].into_iter().flatten().filter(|_| !format.is_for_programs()).collect::<Vec<_>>();

@@ -6,8 +6,9 @@ use ring_api::model::MissingNode;
 use ring_api::query::HistoryQuery;
 use ring_types::Timestamp;
 
+use super::deployment::lookup::find_in;
 use crate::completion::{NamesOf, names};
-use crate::error::CliError;
+use crate::error::{CliError, Exit};
 use crate::time::parse_since;
 
 #[derive(Debug, Args)]
@@ -18,7 +19,7 @@ pub(crate) struct Selection {
     /// Only this namespace
     #[arg(short, long, value_name = "NAMESPACE", add = names(NamesOf::Namespaces))]
     namespace: Option<String>,
-    /// Start: a duration such as 12h, a local time such as '2026-12-18 15:15:18', or an RFC 3339 time
+    /// Start: a duration such as 12h, a local time such as 03:00 or '2026-12-18 15:15:18', or an RFC 3339 time
     #[arg(long, value_name = "WHEN", value_parser = parse_since)]
     since: Option<Timestamp>,
     /// End, in the formats of --since
@@ -62,6 +63,22 @@ pub(super) async fn namespace_warnings(client: &Client, namespace: Option<&str>)
     let Some(wanted) = namespace else { return Vec::new() };
     let is_unknown = client.namespaces().await.is_ok_and(|all| all.iter().all(|one| one.name != wanted));
     is_unknown.then(|| format!("namespace '{wanted}' does not exist")).into_iter().collect()
+}
+
+/// Explains an empty result by a mistyped name. A deleted object can have a past, so an unknown name is no error.
+pub(super) async fn unknown_names(client: &Client, query: &HistoryQuery) -> Vec<String> {
+    let mut warnings = namespace_warnings(client, query.namespace.as_deref()).await;
+    for name in query.names.iter().take(if warnings.is_empty() { usize::MAX } else { 0 }) {
+        if find_in(client, query.namespace.as_deref(), name).await.is_err_and(|error| error.exit() == Exit::NotFound) {
+            warnings.push(format!("no deployment has the name '{name}' now; see: ring deployment list"));
+        }
+    }
+    if let Some(node) = &query.node
+        && client.nodes().await.is_ok_and(|all| all.iter().all(|one| one.name != *node))
+    {
+        warnings.push(format!("no node has the name '{node}' now; see: ring node list"));
+    }
+    warnings
 }
 
 pub(super) fn incomplete(missing: &[MissingNode]) -> Vec<String> {

@@ -50,6 +50,10 @@ pub(crate) async fn run(client: &Client, args: StatusArgs) -> Result<Reply, CliE
     let routes =
         if problems.is_empty() { Vec::new() } else { client.routes(Some(&deployment.namespace)).await.unwrap_or_default() };
     problems.retain(|one| concerns(&one.subject, deployment, &routes));
+    let (own, name) = (format!("ring status {}", deployment.full_name()), deployment.full_name());
+    for problem in problems.iter_mut().filter(|one| one.next_step == own) {
+        problem.next_step = format!("ring deployment events {name}");
+    }
     let (canary, warning) = inspect::canary(client, &details).await;
     Ok(Reply::view(ShortView { details, canary, problems }, format).warn(warning))
 }

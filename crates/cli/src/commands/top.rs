@@ -6,7 +6,7 @@ use clap::Args;
 use ring_api::client::Client;
 use ring_api::model::{UsageHistory, UsagePoint};
 
-use super::past::{Selection, incomplete, namespace_warnings, or_too_old};
+use super::past::{Selection, incomplete, or_too_old, unknown_names};
 use crate::error::CliError;
 use crate::format::{Format, OutputArgs};
 use crate::output::{ListView, ObjectView, Reply, TerminalInfo, View};
@@ -39,7 +39,7 @@ pub(crate) async fn run(client: &Client, args: TopArgs) -> Result<Reply, CliErro
     history.series.sort_by_key(|series| Reverse(series.total.cpu_millis));
     let mut warnings = incomplete(&history.missing);
     if history.series.is_empty() && !args.output.format.is_for_programs() {
-        warnings.extend(namespace_warnings(client, query.namespace.as_deref()).await);
+        warnings.extend(unknown_names(client, &query).await);
         let note = "nothing was measured for this selection; nodes take a sample every 10 seconds, and keep a week";
         return Ok(Reply::default().note(note).note("show the hosts with: ring top --nodes").warn(warnings));
     }

@@ -25,7 +25,7 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 
 /// Lists what has happened to workloads and nodes, and what users have done, the oldest first.
 ///
-/// `name` selects an object, also a deleted one. A deployment includes its release, routes, volumes and secrets. `after` selects
+/// `name` selects an object, also a deleted one. A deployment includes its release, routes, volumes, secrets and dependencies. `after` selects
 /// the entries with a higher `version`. `limit` keeps the newest entries.
 #[utoipa::path(get, path = "/events", tag = "cluster",
     params(("namespace" = Option<String>, Query), ("name" = Option<String>, Query), ("node" = Option<String>, Query),
@@ -85,7 +85,8 @@ fn related(state: &State, query: &HistoryQuery) -> BTreeSet<Subject> {
         let secrets = one.spec.secret_refs().into_iter().map(|name| (SubjectKind::Secret, name.to_string()));
         let configs = one.spec.config_refs().into_iter().map(|name| (SubjectKind::Config, name.to_string()));
         let volumes = state.local_volumes(one).map(|volume| (SubjectKind::Volume, volume.name.to_string()));
-        for (kind, name) in releases.chain(routes).chain(secrets).chain(configs).chain(volumes) {
+        let needed = one.spec.depends_on.iter().map(|other| (SubjectKind::Deployment, other.deployment.clone()));
+        for (kind, name) in releases.chain(routes).chain(secrets).chain(configs).chain(volumes).chain(needed) {
             add(kind, name);
         }
     }

@@ -7,7 +7,7 @@ use ring_types::Name;
 
 use crate::amounts::counted;
 use crate::commands::deployment::lookup::find_in;
-use crate::commands::past::{incomplete, or_too_old, split_names};
+use crate::commands::past::{incomplete, or_too_old, split_names, unknown_names};
 use crate::error::CliError;
 use crate::output::Reply;
 use crate::resolve::short_id;
@@ -29,6 +29,10 @@ pub(super) async fn run(
     query.names = names;
     let found = client.search_requests(&namespace, &query).await.map_err(or_too_old)?;
     let mut warnings = incomplete(&found.missing);
+    if found.matches == 0 {
+        query.namespace = Some(namespace.to_string());
+        warnings.extend(unknown_names(client, &query).await);
+    }
     warnings.extend(
         found.kept_since.map(|time| format!("requests before {} may be missing, because access logs rotate", format_time(time))),
     );
