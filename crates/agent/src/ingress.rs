@@ -72,7 +72,11 @@ impl HostIngress {
 
     pub(crate) async fn search_requests(&self, search: RequestSearch) -> Result<FoundRequests, String> {
         let paths = self.ingress.as_ref().map(|ingress| ingress.access_logs()).unwrap_or_default();
-        tokio::task::spawn_blocking(move || requests::search(&paths, &search)).await.map_err(|error| error.to_string())?
+        let (found, status) = tokio::join!(tokio::task::spawn_blocking(move || requests::search(&paths, &search)), self.status());
+        let mut found = found.map_err(|error| error.to_string())??;
+        // The log is complete only from its last gap on.
+        found.kept_since_ms = found.kept_since_ms.max(status.ok().and_then(|status| status.log_dropped_at).map(|at| at.0));
+        Ok(found)
     }
 
     /// Removes the role, the routes and the private keys.

@@ -43,7 +43,7 @@ message! {
     ServedCanary => ServedCanary { deployment, weight, backends }
     Backend => Backend { instance, address, protocol, proxy_protocol, tls }
     ServedCertificate => ServedCertificate { host, pem }
-    IngressStatus => IngressStatus { listening, problems, connections, routes }
+    IngressStatus => IngressStatus { listening, problems, connections, routes, log_dropped_at }
     RouteMetrics => RouteMetrics { route, requests, responses, errors, active, latency, latency_micros, abandoned }
     TrafficReport => TrafficReport { canaries, period }
     CanaryCounts => CanaryCounts { deployment, series, stable, canary }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::io::{self, Write};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::time::UNIX_EPOCH;
 
@@ -30,16 +30,34 @@ struct Batch {
 #[derive(Clone)]
 pub(crate) struct LogQueue {
     batches: SyncSender<Batch>,
-    /// Lost lines since the writer last kept up.
-    dropped: Arc<AtomicU64>,
+    dropped: Arc<Dropped>,
+}
+
+#[derive(Default)]
+struct Dropped {
+    /// Since the writer last kept up.
+    lines: AtomicU64,
+    /// 0 if no line was ever lost.
+    last_ms: AtomicI64,
+}
+
+impl Dropped {
+    fn add(&self, lines: u64) {
+        self.lines.fetch_add(lines, Relaxed);
+        self.last_ms.store(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64, Relaxed);
+    }
 }
 
 impl LogQueue {
+    pub(crate) fn dropped_at(&self) -> Option<Timestamp> {
+        Some(Timestamp(self.dropped.last_ms.load(Relaxed))).filter(|at| at.0 > 0)
+    }
+
     pub(crate) fn problem(&self) -> Option<String> {
-        let lines = self.dropped.load(Relaxed);
+        let lines = self.dropped.lines.load(Relaxed);
         (lines > 0).then(|| {
             format!(
-                "the access log has dropped {}; check the free space and the speed of the disk",
+                "the access log has dropped {}; check the owner of its file, and the free space and the speed of the disk",
                 ring_types::counted(lines, "line")
             )
         })
@@ -50,7 +68,7 @@ impl LogQueue {
 pub(crate) fn start(mut writer: Box<dyn Write + Send>) -> io::Result<(LogQueue, Receiver<()>)> {
     let (batches, received) = mpsc::sync_channel::<Batch>(LOG_BATCHES);
     let (running, ended) = mpsc::channel();
-    let dropped = Arc::new(AtomicU64::new(0));
+    let dropped = Arc::new(Dropped::default());
     let queue = LogQueue { batches, dropped: dropped.clone() };
     std::thread::Builder::new().name("access-log".to_owned()).spawn(move || {
         for first in &received {
@@ -58,10 +76,10 @@ pub(crate) fn start(mut writer: Box<dyn Write + Send>) -> io::Result<(LogQueue, 
             for batch in std::iter::once(first).chain(received.try_iter()) {
                 if writer.write_all(&batch.text).and_then(|()| writer.flush()).is_err() {
                     works = false;
-                    dropped.fetch_add(batch.lines, Relaxed);
+                    dropped.add(batch.lines);
                 }
             }
-            if works && let lines @ 1.. = dropped.swap(0, Relaxed) {
+            if works && let lines @ 1.. = dropped.lines.swap(0, Relaxed) {
                 tracing::warn!(lines, "the access log has dropped lines");
             }
         }
@@ -199,7 +217,7 @@ impl LogBuffer {
     pub(crate) fn flush(&mut self) {
         let lines = self.batch.lines;
         if lines > 0 && self.queue.batches.try_send(std::mem::take(&mut self.batch)).is_err() {
-            self.queue.dropped.fetch_add(lines, Relaxed);
+            self.queue.dropped.add(lines);
         }
     }
 }

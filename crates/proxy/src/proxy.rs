@@ -131,7 +131,8 @@ impl Proxy {
         let listeners = lock(&self.listeners);
         problems.extend(listeners.iter().filter_map(Listener::problem));
         let listening = listeners.iter().map(|listener| listener.address).collect();
-        IngressStatus { listening, problems, connections: connections as u64, routes }
+        let log_dropped_at = self.log.as_ref().and_then(|(queue, _)| queue.dropped_at());
+        IngressStatus { listening, problems, connections: connections as u64, routes, log_dropped_at }
     }
 
     /// The counters of all canaries, and the requests of the routes if a period has ended.

@@ -93,4 +93,5 @@ async fn a_blocked_log_drops_lines_and_delays_no_request() {
         }
     })
     .await;
+    assert!(lab.proxy.status().log_dropped_at.is_some());
 }

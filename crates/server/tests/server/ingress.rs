@@ -27,7 +27,7 @@ impl ring_runtime::Ingress for FixedIngress {
         };
         let routes = ["shop.test/", "blog.test/", "invented.test/"].map(counters).to_vec();
         let problems = vec!["the certificate of blog.test is unusable".to_owned()];
-        Ok(IngressStatus { listening: vec![([127, 0, 0, 1], 80).into()], problems, connections: 2, routes })
+        Ok(IngressStatus { listening: vec![([127, 0, 0, 1], 80).into()], problems, connections: 2, routes, log_dropped_at: None })
     }
 }
 

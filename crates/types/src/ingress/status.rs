@@ -68,4 +68,6 @@ pub struct IngressStatus {
     pub connections: u64,
     /// The routes that have had requests.
     pub routes: Vec<RouteMetrics>,
+    /// The last time at which the access log of this process has lost a line.
+    pub log_dropped_at: Option<crate::Timestamp>,
 }

@@ -33,9 +33,9 @@ pub(super) async fn run(
         query.namespace = Some(namespace.to_string());
         warnings.extend(unknown_names(client, &query).await);
     }
-    warnings.extend(
-        found.kept_since.map(|time| format!("requests before {} may be missing, because access logs rotate", format_time(time))),
-    );
+    warnings.extend(found.kept_since.map(|time| {
+        format!("requests before {} may be missing, because an access log has rotated or dropped lines", format_time(time))
+    }));
     let lines = found.requests.iter().map(|one| if is_raw { serde_json::json!(one).to_string() } else { line(one) });
     let reply = Reply::lines(lines.collect()).warn(warnings).exit(u8::from(!found.missing.is_empty()));
     Ok(match found.requests.len() as u64 {
