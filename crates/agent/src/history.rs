@@ -54,6 +54,11 @@ impl UsageHistory {
         for ((minute, (namespace, name)), point) in lock(&self.recent).extract_if(.., |(minute, _), _| Some(*minute) != kept) {
             minutes.entry(minute).or_default().series.push(UsageSeries { namespace, name, points: vec![point] });
         }
+        // A crash loses the start of this minute, and the later points would hide that.
+        if let (true, Some(Timestamp(until_ms))) = (files.set_open(keep.is_some()), keep) {
+            let minute = until_ms.div_euclid(MINUTE_MS);
+            minutes.entry(minute).or_default().gap = Some(UsageGap { since_ms: minute * MINUTE_MS, until_ms });
+        }
         for (minute, record) in minutes {
             if let Err(error) = files.append(minute * MINUTE_MS, &record.encode_to_vec()) {
                 tracing::debug!(%error, "cannot store the usage of a minute");
@@ -73,7 +78,7 @@ impl UsageHistory {
     fn query(&self, query: &UsageQuery) -> UsageRecord {
         let mut found = Sums::new();
         let (files, mut series) = (lock(&self.files), UsageSeries::default());
-        let (mut previous, mut gap) = (None, None::<UsageGap>);
+        let (mut previous, mut gap, mut lost) = (None, None::<UsageGap>, None);
         let mut note_time = |at_ms: i64| {
             let until_ms = at_ms - at_ms.rem_euclid(MINUTE_MS);
             let since_ms = previous.replace(until_ms + MINUTE_MS).unwrap_or(until_ms);
@@ -95,6 +100,8 @@ impl UsageHistory {
                     add_selected(&mut found, query, (&series.namespace, &series.name), point);
                 }
             }
+            let noted = UsageRecord::decode(record).ok().and_then(|rest| rest.gap);
+            lost = noted.filter(|gap| gap.since_ms < query.until_ms && gap.until_ms > query.since_ms).or(lost);
         });
         for ((_, key), point) in &*lock(&self.recent) {
             note_time(point.at_ms);
@@ -108,7 +115,7 @@ impl UsageHistory {
                 points: points.into_values().collect(),
             })
         });
-        UsageRecord { series: series.collect(), gap }
+        UsageRecord { series: series.collect(), gap: gap.or(lost) }
     }
 }
 

@@ -16,11 +16,25 @@ pub(super) struct DayFiles {
     dir: PathBuf,
     /// The day whose file is known to end with a complete frame.
     checked: Option<i64>,
+    is_open: bool,
 }
 
 impl DayFiles {
     pub(super) const fn new(dir: PathBuf) -> Self {
-        Self { dir, checked: None }
+        Self { dir, checked: None, is_open: false }
+    }
+
+    /// Notes whether points exist only in memory. Returns true at the first call after a crash.
+    pub(super) fn set_open(&mut self, is_open: bool) -> bool {
+        let mark = self.dir.with_extension("open");
+        match (std::mem::replace(&mut self.is_open, is_open), is_open) {
+            (false, true) => File::create_new(mark).is_err_and(|error| error.kind() == io::ErrorKind::AlreadyExists),
+            (true, false) => {
+                let _ = fs::remove_file(mark);
+                false
+            }
+            _ => false,
+        }
     }
 
     pub(super) fn append(&mut self, at_ms: i64, content: &[u8]) -> io::Result<()> {

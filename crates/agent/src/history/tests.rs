@@ -42,6 +42,23 @@ fn a_step_keeps_its_peak_and_a_gap_is_no_zero() {
 }
 
 #[test]
+fn only_a_crash_reports_the_start_of_its_minute_as_missing() {
+    for (stops_cleanly, missing) in [(true, None), (false, Some([0, 50_000]))] {
+        let dir = tempfile::tempdir().unwrap();
+        let [first, second] = [(), ()].map(|()| UsageHistory::new(dir.path()));
+        add(&first, START + 40_000, 100);
+        first.save(Some(Timestamp(START + 40_000)));
+        if stops_cleanly {
+            first.save(None);
+        }
+        add(&second, START + 50_000, 100);
+        second.save(Some(Timestamp(START + 50_000)));
+        let gap = second.query(&UsageQuery { since_ms: START, until_ms: START + MINUTE_MS, ..UsageQuery::default() }).gap;
+        assert_eq!(gap.map(|gap| [gap.since_ms - START, gap.until_ms - START]), missing);
+    }
+}
+
+#[test]
 fn a_torn_write_and_a_clock_that_was_set_back_lose_no_other_minute() {
     let dir = tempfile::tempdir().unwrap();
     let history = UsageHistory::new(dir.path());
