@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use ring_dispatcher::AgentRequestError;
 use ring_state::{Node, State};
 use ring_types::ingress::IngressStatus;
 use tokio::time::timeout;
@@ -17,6 +18,8 @@ const DEADLINE: Duration = Duration::from_secs(3);
 pub(crate) struct IngressReport {
     pub(crate) node: Arc<Node>,
     pub(crate) status: Result<IngressStatus, String>,
+    /// Without an answer of the agent, the ingress process may well serve.
+    pub(crate) is_known: bool,
 }
 
 /// Asks the nodes concurrently. The reports are sorted by node name.
@@ -27,9 +30,11 @@ pub(crate) async fn collect(app: &App, state: &State) -> Vec<IngressReport> {
 }
 
 async fn ask(app: &App, node: Arc<Node>) -> IngressReport {
-    let status = match timeout(DEADLINE, app.agents.ingress(node.id)).await {
+    let answer = timeout(DEADLINE, app.agents.ingress(node.id)).await;
+    let is_known = matches!(answer, Ok(Ok(_) | Err(AgentRequestError::Refused(_))));
+    let status = match answer {
         Ok(answer) => answer.map_err(|error| error.to_string()),
         Err(_) => Err(format!("the node did not answer within {} seconds", DEADLINE.as_secs())),
     };
-    IngressReport { node, status }
+    IngressReport { node, status, is_known }
 }

@@ -1,6 +1,6 @@
 //! Messages for Slack, Discord and ntfy. Text of users stays text: no markup, no links with other names, and no mentions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ring_state::{HookEvent, HookObject};
 use ring_types::{HookKind, counted};
@@ -50,13 +50,15 @@ pub(super) fn is_urgent(events: &[&HookEvent]) -> bool {
 pub(super) fn message(events: &[&HookEvent]) -> String {
     let events = by_rank(events);
     let texts: Vec<_> = events.iter().map(|event| text(event)).collect();
-    let fits = |text: &str| cut(text).len() == text.len();
     let whole = texts.join("\n\n");
     if fits(&whole) {
         return whole;
     }
     let mut parts: Vec<_> = texts.iter().map(|text| text.lines().next().unwrap_or_default()).collect();
     let outages = events.partition_point(|event| rank(event) <= Rank::EndOfDown);
+    if outages > 1 && !fits(&parts[..outages].join("\n")) {
+        return format!("{}\n{} in all; next: ring status", names(&events[..outages]), counted(events.len(), "change"));
+    }
     for (index, text) in texts.iter().enumerate() {
         let first_line = std::mem::replace(&mut parts[index], text);
         let needed = if index < outages { &parts[..outages] } else { &parts[..] };
@@ -69,6 +71,30 @@ pub(super) fn message(events: &[&HookEvent]) -> String {
     let shown = cut(&brief);
     let mark = if shown.len() < brief.len() { "…" } else { "" };
     format!("{shown}{mark}\n{} in all; next: ring status", counted(parts.len(), "change"))
+}
+
+/// Only the subjects, each namespace on one line. A large namespace shares the room with the others, so that it hides none.
+fn names(outages: &[&HookEvent]) -> String {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for event in outages {
+        let subject = object(&event.object);
+        let label = if rank(event) == Rank::Down { "DOWN" } else { "no longer down:" };
+        let place = subject.namespace.map(|namespace| format!(" in {namespace}")).unwrap_or_default();
+        groups.entry((rank(event), label, place)).or_default().push(subject.name.unwrap_or(subject.kind));
+    }
+    let line = |label: &str, place: &str, all: &[String], shown: usize| {
+        let rest = if shown < all.len() { format!(" and {} more", all.len() - shown) } else { String::new() };
+        format!("{label} {}{rest}{place}", all[..shown.min(all.len())].join(", "))
+    };
+    let with =
+        |shown| groups.iter().map(|((_, label, place), all)| line(label, place, all, shown)).collect::<Vec<_>>().join("\n");
+    let counts: Vec<_> = (2..=outages.len()).collect();
+    let text = with(1 + counts.partition_point(|shown| fits(&with(*shown))));
+    cut(&text).to_owned()
+}
+
+fn fits(text: &str) -> bool {
+    cut(text).len() == text.len()
 }
 
 fn text(event: &HookEvent) -> String {
@@ -151,6 +177,22 @@ mod tests {
         let text = message(&events.iter().collect::<Vec<_>>());
         assert!(text.starts_with("DOWN w0\nxx"), "{text}");
         assert!(text.ends_with("DOWN w38\nDOWN w39\n40 changes in all; next: ring status"), "{text}");
+    }
+
+    #[test]
+    fn many_outages_of_one_namespace_hide_no_other() {
+        let down = |namespace: &str, name: String| {
+            let subject =
+                Subject::namespaced(ring_types::SubjectKind::Deployment, &ring_types::Name::new(namespace).unwrap(), &name);
+            let text = format!("DOWN {subject} has 0 of 1 instance ready, since 2026-04-12T13:20:00Z");
+            HookEvent { object: HookObject::Problem { key: subject.reference(), subject }, ..event("", "critical", &text) }
+        };
+        for (count, end_of_many) in [(40, "service-39 in many"), (900, " more in many")] {
+            let events: Vec<_> =
+                (0..count).map(|n| down("many", format!("service-{n}"))).chain([down("shop", "web".to_owned())]).collect();
+            let text = message(&events.iter().collect::<Vec<_>>());
+            assert!(text.contains(&format!("{end_of_many}\nDOWN web in shop\n")) && text.len() < 1900, "{text}");
+        }
     }
 
     #[test]

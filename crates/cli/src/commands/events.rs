@@ -62,6 +62,13 @@ pub(crate) async fn run(client: &Client, args: EventsArgs) -> Result<Reply, CliE
 fn next_step(events: &[TimelineEvent]) -> Option<String> {
     let mut faults = events.iter().rev().filter(|event| event.level > EventLevel::Info);
     let newest = faults.clone().find(|event| crash_command(event).or_else(|| route_command(event)).is_some())?;
+    // Requests that fail are also slow, and their status says more.
+    let newest = faults
+        .clone()
+        .find(|event| {
+            event.subject.title == newest.subject.title && event.level == EventLevel::Error && route_command(event).is_some()
+        })
+        .unwrap_or(newest);
     let is_related = |event: &TimelineEvent| {
         event.subject.namespace == newest.subject.namespace && newest.at <= event.last_at + Span::seconds(60)
     };

@@ -194,7 +194,18 @@ async fn create(client: &Client, args: Create) -> Result<Reply, CliError> {
         let message = format!("no webhook was created, because the test did not reach {}: {error}", created.url);
         return Err(CliError::failed(message, "check the address and --format"));
     }
-    Ok(Reply::line(format!("{message}; it has accepted a test")))
+    let mut open =
+        if args.format == WebhookFormat::Heartbeat { Vec::new() } else { client.problems(None).await.unwrap_or_default() };
+    open.retain(|one| {
+        request.namespaces.is_empty() || one.subject.namespace.as_ref().is_none_or(|own| request.namespaces.contains(own))
+    });
+    let earlier = (!open.is_empty()).then(|| {
+        format!(
+            "the cluster already has {}; this chat gets no alert that was sent before; see: ring status",
+            counted(open.len(), "problem")
+        )
+    });
+    Ok(Reply::line(format!("{message}; it has accepted a test")).warn(earlier))
 }
 
 async fn redeliver(client: &Client, args: Redeliver) -> Result<Reply, CliError> {

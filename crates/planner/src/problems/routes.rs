@@ -23,6 +23,8 @@ struct Streak {
     peak_percent: u64,
     /// Requests arrive, and none gets a response. Clients give up before the ingress counts an error.
     is_hanging: bool,
+    /// The route has instances again. Only a later error shows that they fail too.
+    is_suspended: bool,
     /// The symptom of an earlier leader, until this one has counts.
     inherited: Option<Symptom>,
 }
@@ -46,6 +48,7 @@ impl RouteWatch {
             errors: MIN_ERRORS,
             peak_percent: 0,
             is_hanging: false,
+            is_suspended: false,
             inherited: Some(one.symptom.clone()),
         };
         Self { streaks: open.map(|one| (one.symptom.subject.name.clone(), streak(one))).collect(), ..Self::default() }
@@ -68,9 +71,17 @@ impl RouteWatch {
                 self.streaks.remove(&rates.route);
                 continue;
             }
-            let new = Streak { since: now, last_error: now, errors: 0.0, peak_percent: 0, is_hanging, inherited: None };
+            let new = Streak {
+                since: now,
+                last_error: now,
+                errors: 0.0,
+                peak_percent: 0,
+                is_hanging,
+                is_suspended: false,
+                inherited: None,
+            };
             let streak = self.streaks.entry(rates.route.clone()).or_insert(new);
-            (streak.last_error, streak.is_hanging, streak.inherited) = (now, is_hanging, None);
+            (streak.last_error, streak.is_hanging, streak.is_suspended, streak.inherited) = (now, is_hanging, false, None);
             streak.peak_percent = streak.peak_percent.max(percent.min(100));
             let per_second = if is_hanging { rates.requests_per_second() } else { rates.errors_per_second() };
             // The rate itself stands for a whole window of errors.
@@ -82,34 +93,51 @@ impl RouteWatch {
             return Vec::new();
         }
         let owners = owners(state);
-        self.forget_recovered(&owners, down, now, traffic.span);
+        self.suspend_recovered(&owners, down, now, traffic.span);
         // Only a good request shows that a ready instance works again. A silent ingress node may still answer with errors.
         let is_recent = |streak: &Streak| now < streak.last_error + pace.minutes(5);
         self.streaks.retain(|name, streak| {
-            let is_unrefuted = |route: &ListedRoute| route.ready > 0 && streak.errors >= MIN_ERRORS;
+            let is_unrefuted = |route: &ListedRoute| route.ready > 0 && streak.errors >= MIN_ERRORS && !streak.is_suspended;
             owners.get(name).is_some_and(|route| is_recent(streak) || is_unrefuted(route) || !traffic.silent.is_empty())
         });
-        let failing = self.streaks.iter().filter(|(_, streak)| streak.errors >= MIN_ERRORS).filter_map(|(name, streak)| {
-            let route = owners.get(name)?;
-            let is_stopped = state.deployment(route.deployment_id).is_some_and(|one| one.stopped || one.desired_replicas() == 0);
-            let is_down = down.contains(&&worker(route));
-            let is_starting = route.ready == 0 && !is_down && !is_stopped && now < streak.since + pace.minutes(1);
-            let found = streak.inherited.clone().unwrap_or_else(|| errors(state, route, streak, is_recent(streak)));
-            (!is_starting).then_some(Symptom { is_covered: is_down, ..found })
-        });
+        let failing = self.streaks.iter().filter(|(_, streak)| streak.errors >= MIN_ERRORS && !streak.is_suspended).filter_map(
+            |(name, streak)| {
+                let route = owners.get(name)?;
+                let is_stopped =
+                    state.deployment(route.deployment_id).is_some_and(|one| one.stopped || one.desired_replicas() == 0);
+                let is_down = down.contains(&&worker(route));
+                let is_starting = route.ready == 0 && !is_down && !is_stopped && now < streak.since + pace.minutes(1);
+                let found = streak.inherited.clone().unwrap_or_else(|| errors(state, route, streak, is_recent(streak)));
+                (!is_starting).then_some(Symptom { is_covered: is_down, ..found })
+            },
+        );
         // A request waits for an instance before it gets status 503.
         let slow = slow.into_iter().filter(|rates| !self.down_at.contains_key(&rates.route));
         failing.chain(slow.filter_map(|rates| Some(slowness(owners.get(&rates.route)?, rates)))).collect()
     }
 
     /// The rates contain the errors of a route without instances for one window after their return. They are no second problem.
-    fn forget_recovered(&mut self, owners: &BTreeMap<String, ListedRoute>, down: &[&Subject], now: Timestamp, window: Span) {
+    fn suspend_recovered(&mut self, owners: &BTreeMap<String, ListedRoute>, down: &[&Subject], now: Timestamp, window: Span) {
         let is_down = |route: &&ListedRoute| route.ready == 0 || (!down.is_empty() && down.contains(&&worker(route)));
         let is_forwarded = |route: &&ListedRoute| route.route.as_ref().is_some_and(|one| one.redirect.is_none());
         self.down_at.extend(owners.values().filter(is_forwarded).filter(is_down).map(|route| (route.name.clone(), now)));
         self.down_at.retain(|_, at| now < *at + window + REPORT_DELAY);
-        self.streaks.retain(|route, _| self.down_at.get(route).is_none_or(|at| *at == now));
+        for (route, streak) in &mut self.streaks {
+            if let Some(at) = self.down_at.get(route) {
+                streak.is_suspended = *at != now;
+            }
+        }
     }
+}
+
+/// Whether a route of the worker has one of these symptoms.
+pub(super) fn has_failing_route<'a>(state: &State, worker: &Subject, mut symptoms: impl Iterator<Item = &'a Symptom>) -> bool {
+    let names = worker.namespace.as_ref().filter(|_| worker.kind == SubjectKind::Deployment).zip(Name::new(&worker.name).ok());
+    let Some(found) = names.and_then(|(namespace, name)| state.deployment_named(namespace, &name)) else { return false };
+    let is_own = |route: &Subject| {
+        route.namespace == worker.namespace && found.spec.routes.iter().any(|own| own.key().to_string() == route.name)
+    };
+    symptoms.any(|one| one.kind == ProblemKind::RouteErrors && is_own(&one.subject))
 }
 
 /// Of two claims for a route, the loser has a problem and no instances.
@@ -122,6 +150,7 @@ fn owners(state: &State) -> BTreeMap<String, ListedRoute> {
 fn errors(state: &State, route: &ListedRoute, streak: &Streak, is_recent: bool) -> Symptom {
     let worker = worker(route);
     let answer = match route.ready {
+        0 if state.deployment(route.deployment_id).is_some_and(|one| one.desired_replicas() == 0) => "is stopped or scaled to 0",
         0 => "has no ready instance",
         _ if !is_recent => "is ready, but its last requests have failed, and none has followed",
         _ if streak.is_hanging => "is ready, but sends no response",

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ring_state::{Problem, ProblemChange, State, Symptom};
 use ring_types::{NodeStatus, ProblemSource, SubjectKind, Timestamp};
 
-use super::{Pace, alert, workers};
+use super::{Pace, alert, routes, workers};
 
 /// The memory of one leader.
 #[derive(Debug)]
@@ -53,6 +53,8 @@ impl Tracker {
                 None => changes.push(ProblemChange::End { key, at: workers::recovered_at(state, &stored.symptom) }),
                 Some(_) if now < stored.updated_at + self.pace.minutes(2) => {}
                 Some(_) if stored.announced_at.is_none() => changes.push(ProblemChange::Resolve { key, text: String::new() }),
+                // The user would read OK about a site that still fails.
+                Some(_) if routes::has_failing_route(state, &stored.symptom.subject, current.values()) => {}
                 Some(at) => messages.push(ProblemChange::Resolve { key, text: alert::resolved(state, stored, at) }),
             }
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ring_state::{Cause, Deployment, Phase, Problem, State, Subject, Symptom, TimelineEntry};
+use ring_state::{Cause, Deployment, Instance, Phase, Problem, State, Subject, Symptom, TimelineEntry};
 use ring_types::{DeploymentStatus, Name, NodeId, NodeStatus, ProblemKind, TimelineKind, Timestamp, counted};
 
 use super::{FAILURE_AGE, Pace};
@@ -54,11 +54,21 @@ pub(super) fn symptom<'a>(
     let versions = state.deployments_named(&worker.spec.namespace, &worker.spec.name);
     // The crashes of a failed update say nothing about the version that has stayed.
     let from = versions.filter(|one| one.has_failed_rollout()).map(|one| one.updated_at).fold(worker.created_at, Timestamp::max);
-    let own = crashes.into_iter().flatten().filter(|entry| update.is_none() && entry.last_at > from);
+    let own = crashes
+        .into_iter()
+        .flatten()
+        .filter(|entry| update.is_none() && entry.last_at > from && may_be_own(state, worker, entry));
     let crashes: Vec<_> = own.copied().collect();
     let stored = state.problem(&Problem::key_of(&subject, PART)).filter(|problem| problem.ended_at.is_none());
     let facts = Facts { state, worker, update, crashes, open: stored.map(|problem| problem.symptom.kind), now, pace };
     facts.lack().or_else(|| facts.repeated_crashes()).map(|found| Symptom { part: PART.to_owned(), ..found })
+}
+
+/// The timeline outlives a deleted update. Instances that have all run since before its crashes did not cause them.
+fn may_be_own(state: &State, worker: &Deployment, crash: &TimelineEntry) -> bool {
+    let is_witness = |one: &&Arc<Instance>| one.memory_kills == 0 && one.running_since.is_some_and(|since| since < crash.at);
+    let live: Vec<_> = state.live_instances_of(worker.id).collect();
+    (live.len() as u32) < worker.desired_replicas() || !live.iter().all(is_witness)
 }
 
 /// The time since which all instances of a worker have run without a crash.
@@ -100,7 +110,7 @@ impl Facts<'_> {
         let desired = update.map_or(u32::MAX, Deployment::desired_replicas).min(worker.desired_replicas());
         let ready = stable_count(state, worker) + update.map_or(0, |child| stable_count(state, child));
         let loops = self.open == Some(ProblemKind::WorkerDown) && desired == 1 && self.count() > 2 && self.has_just_crashed();
-        let faulty = std::iter::once(worker).chain(update.filter(|_| ready == 0)).find(|one| has_fault(state, one));
+        let faulty = update.filter(|_| ready == 0).into_iter().chain([worker]).find(|one| has_fault(state, one));
         let version = faulty.or(update).unwrap_or(worker);
         let failing = failing_check(state, version).filter(|_| faulty.is_some());
         let has_begun = matches!(self.open, Some(ProblemKind::WorkerDown | ProblemKind::WorkerDegraded));

@@ -1,7 +1,7 @@
 //! Tests problems and the timeline with the real delays.
 
 use ring_planner::problems::{Pace, RouteWatch, Tracker, of_workloads, ranked};
-use ring_state::{Command, ProblemChange, ProblemCommand, Subject, limits};
+use ring_state::{Command, ProblemChange, ProblemCommand, Subject, Symptom, limits};
 use ring_types::ingress::{ClusterTraffic, RouteDefinition, RouteRates, RouteTls};
 use ring_types::{
     DeploymentId, ExitOutcome, InstanceState, ProblemKind, RestartOn, RestartPolicy, Schedule, Span, Specification, TimelineKind,
@@ -17,6 +17,8 @@ struct Watched {
     tracker: Tracker,
     messages: Vec<String>,
     entries: usize,
+    /// Symptoms that a leader would measure.
+    measured: Vec<Symptom>,
 }
 
 impl Watched {
@@ -25,7 +27,7 @@ impl Watched {
         let mut web = worker("web", 1);
         web.restart.max = RestartPolicy::UNLIMITED;
         let (id, tracker) = (world.create(web), Tracker::new(Pace::default(), world.now));
-        let mut watched = Self { world, tracker, messages: Vec::new(), entries: 0 };
+        let mut watched = Self { world, tracker, messages: Vec::new(), entries: 0, measured: Vec::new() };
         watched.run(120, |_| {});
         (watched, id)
     }
@@ -38,8 +40,11 @@ impl Watched {
             world.settle();
             world.run_agents();
             world.settle();
-            let changes =
-                self.tracker.changes(&world.state, ranked(of_workloads(&world.state, world.now, Pace::default())), world.now);
+            let changes = self.tracker.changes(
+                &world.state,
+                ranked([of_workloads(&world.state, world.now, Pace::default()), self.measured.clone()].concat()),
+                world.now,
+            );
             for change in &changes {
                 if let ProblemChange::Announce { text, .. } | ProblemChange::Resolve { text, .. } = change {
                     self.messages.extend((!text.is_empty()).then(|| text.clone()));
@@ -86,6 +91,24 @@ fn an_hour_of_crashes_with_an_election_gives_one_down_and_one_ok() {
 }
 
 #[test]
+fn a_worker_gets_its_ok_only_when_its_route_works() {
+    let (mut watched, _) = Watched::new();
+    let site =
+        RouteDefinition { host: "shop.example.com".to_owned(), port: 80, tls: RouteTls::Off, ..RouteDefinition::default() };
+    let mut spec = Specification { routes: vec![site.clone()], ..worker("shop", 1) };
+    spec.restart.max = RestartPolicy::UNLIMITED;
+    let id = watched.world.create(spec);
+    watched.run(300, |world| end_running(world, id, &ExitOutcome::Code(3)));
+    let route = Subject::namespaced(ring_types::SubjectKind::Route, &name("ns"), &site.key());
+    watched.measured.push(Symptom::new(ProblemKind::RouteErrors, route, "fails", "", ""));
+    watched.run(1800, |_| {});
+    assert_eq!(watched.labels(), ["DOWN", "DOWN"], "{:#?}", watched.messages);
+    watched.measured.clear();
+    watched.run(300, |_| {});
+    assert_eq!(watched.labels(), ["DOWN", "DOWN", "OK", "OK"], "{:#?}", watched.messages);
+}
+
+#[test]
 fn a_leak_sends_one_warning_for_all_its_kills() {
     let (mut watched, id) = Watched::new();
     for _ in 0..5 {
@@ -94,6 +117,22 @@ fn a_leak_sends_one_warning_for_all_its_kills() {
     }
     assert_eq!(watched.labels(), ["WARN"], "{:#?}", watched.messages);
     assert!(watched.messages[0].contains("out of memory") && watched.messages[0].contains("next: ring top ns/web"));
+}
+
+#[test]
+fn a_memory_kill_stays_in_the_list_until_shortly_before_its_end_message() {
+    let (mut watched, id) = Watched::new();
+    end_running(&mut watched.world, id, &KILLED);
+    watched.run(14 * 60, |_| {});
+    let kinds =
+        |world: &World| of_workloads(&world.state, world.now, Pace::default()).iter().map(|one| one.kind).collect::<Vec<_>>();
+    assert_eq!((kinds(&watched.world), watched.labels()), (vec![ProblemKind::WorkerCrashes], vec!["WARN"]));
+    watched.run(4 * 60, |_| {});
+    assert_eq!((kinds(&watched.world), watched.labels()), (vec![], vec!["WARN", "OK"]));
+    // The worker ran again before the problem had its entry.
+    let subject = Subject::of(&watched.world.deployment(id));
+    let time = |kind| watched.world.state.timeline_of(&subject).find(|one| one.kind == kind).unwrap().at;
+    assert!(time(TimelineKind::Problem) <= time(TimelineKind::Resolved));
 }
 
 #[test]
@@ -171,6 +210,13 @@ fn a_route_without_responses_fails_and_errors_of_an_ended_outage_do_not() {
     let counts = [(&starting, 0), (&starting, 50), (&starting, 60), (&world.state, 62)]
         .map(|(state, seconds)| watch.observe(state, &traffic, &[], at(seconds), Pace::default()).len());
     assert_eq!(counts, [0, 0, 1, 0], "a start is a problem only after a minute, and only until its end");
+
+    // One request in each window: too few for a new problem, but enough to continue that of the crashes.
+    let mut rare = traffic;
+    (rare.routes[0].requests_per_hour, rare.routes[0].errors_per_hour, rare.routes[0].p99_micros) = (120, 120, None);
+    let counts = [(&ClusterTraffic::default(), 110), (&rare, 130)]
+        .map(|(traffic, seconds)| watch.observe(&world.state, traffic, &[], at(seconds), Pace::default()).len());
+    assert_eq!(counts, [0, 1]);
 }
 
 #[test]
@@ -190,6 +236,10 @@ fn an_update_that_crashes_is_listed_while_the_previous_version_serves() {
     }
     assert!(!world.live(old).is_empty());
     assert!(kinds.contains(&ProblemKind::UpdateStuck) && !kinds.contains(&ProblemKind::WorkerDown), "{kinds:?}");
+
+    world.delete(new);
+    crate::releases::run(&mut world, 20);
+    assert_eq!(of_workloads(&world.state, world.now, Pace::default()), [], "the crashes were those of the deleted version");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use futures::future::join_all;
 use futures::{StreamExt as _, stream};
 use ring_api::model::{Certificate, CertificateStatus};
 use ring_proto::agent::v1::{HostUsage, question};
-use ring_state::{MemberState, State, Subject, Symptom};
+use ring_state::{MemberState, Problem, State, Subject, Symptom};
 use ring_types::{Name, NodeId, NodeStatus, ProblemKind, SubjectKind, WebhookFormat};
 use ring_webhooks::HttpDeliverer;
 
@@ -17,6 +17,7 @@ use crate::{App, view};
 const OVERLOAD_PERCENT: u64 = 90;
 /// A build or a start keeps a host busy for some minutes.
 const OVERLOAD_SAMPLES: u32 = 5;
+const INGRESS_PART: &str = "ingress";
 const MAX_CONCURRENT: usize = 32;
 
 pub(super) fn control_nodes(app: &App, state: &State) -> Vec<Symptom> {
@@ -37,7 +38,7 @@ pub(super) async fn survey(app: &App, state: &State) -> Option<Vec<Symptom>> {
     let mut found = tokio::task::spawn_blocking(move || routes(&listed)).await.ok()?;
     let certificates = view::certificates(app.secret.clone(), state.clone(), |_| true).await.ok()?;
     found.extend(certificates.iter().filter_map(certificate));
-    found.extend(ingress_reports::collect(app, state).await.into_iter().filter_map(ingress));
+    found.extend(ingress_reports::collect(app, state).await.into_iter().filter_map(|report| ingress(state, report)));
     let images: Vec<_> = state.images().collect();
     if !images.is_empty() {
         let copies = app.blobs.copies(&images).await;
@@ -63,7 +64,7 @@ fn routes(state: &State) -> Vec<Symptom> {
     let symptom = |route: ring_state::ListedRoute| {
         let subject = Subject::namespaced(SubjectKind::Route, &route.namespace, &route.name);
         let next = format!("ring route list -n {}", route.namespace);
-        Some(Symptom::new(ProblemKind::RouteBroken, subject, "has a problem", route.problem?, next))
+        Some(Symptom::new(ProblemKind::RouteBroken, subject, "is not served as its manifest says", route.problem?, next))
     };
     state.route_list().into_iter().filter_map(symptom).collect()
 }
@@ -87,8 +88,12 @@ fn certificate(one: &Certificate) -> Option<Symptom> {
     })
 }
 
-/// A node that is down has its own problem.
-fn ingress(IngressReport { node, status }: IngressReport) -> Option<Symptom> {
+/// A node that is down has its own problem. A silent agent proves neither a failure of its ingress nor a recovery.
+fn ingress(state: &State, IngressReport { node, status, is_known }: IngressReport) -> Option<Symptom> {
+    if !is_known {
+        let open = state.problem(&Problem::key_of(&nodes::subject(&node), INGRESS_PART)).filter(|one| one.ended_at.is_none());
+        return open.filter(|_| node.status == NodeStatus::Ready).map(|one| one.symptom.clone());
+    }
     let (is_down, cause) = match status {
         _ if node.status != NodeStatus::Ready => return None,
         Err(error) => (true, error),
@@ -101,7 +106,7 @@ fn ingress(IngressReport { node, status }: IngressReport) -> Option<Symptom> {
         (ProblemKind::IngressFault, "has an ingress that reports a problem")
     };
     Some(Symptom {
-        part: "ingress".to_owned(),
+        part: INGRESS_PART.to_owned(),
         ..Symptom::new(kind, nodes::subject(&node), summary, cause, "ring ingress status")
     })
 }

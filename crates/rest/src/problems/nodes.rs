@@ -17,7 +17,7 @@ pub(super) fn symptoms(state: &State) -> Vec<Symptom> {
         let is_down = matches!(node.status, NodeStatus::Unreachable | NodeStatus::Lost);
         // A drill has none of the real hosts.
         found.extend((is_down && state.drill().is_none()).then(|| down(state, node)));
-        found.extend(view::node_problems(state, node, true).into_iter().map(|problem| fault(node, problem)));
+        found.extend(view::node_problems(state, node, true).into_iter().map(|problem| fault(state, node, problem)));
         let unusable =
             node.info.runtimes.iter().filter(|one| node.status == NodeStatus::Ready && node.outage(one.kind).is_none());
         found.extend(unusable.filter_map(|runtime| {
@@ -33,24 +33,30 @@ pub(super) fn subject(node: &Node) -> Subject {
     Subject::global(SubjectKind::Node, &node.name)
 }
 
-/// The workers of the node send no alerts of their own, so this one names them.
-fn down(state: &State, node: &Node) -> Symptom {
+/// The workers on a node or a runtime that is down send no alerts of their own, so its problem names them.
+fn affected_workers(state: &State, node: &Node, runtime: Option<&str>) -> Option<String> {
     let deployments =
         state.instances_on(node.id).filter(|one| one.uses_resources()).filter_map(|one| state.deployment(one.deployment));
-    let workers: BTreeSet<_> =
-        deployments.filter(|one| one.spec.kind == Kind::Worker).map(|one| Subject::of(one).to_string()).collect();
+    let affected =
+        deployments.filter(|one| one.spec.kind == Kind::Worker && runtime.is_none_or(|kind| one.spec.runtime.as_str() == kind));
+    let workers: BTreeSet<_> = affected.map(|one| Subject::of(one).to_string()).collect();
     let named = workers.iter().take(MAX_NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
-    let cause = match workers.len() {
-        0 => "its agent sends no heartbeats".to_owned(),
-        1..=MAX_NAMED => format!("its agent sends no heartbeats; it ran {named}"),
-        count => format!("its agent sends no heartbeats; it ran {named} and {} more", count - MAX_NAMED),
-    };
+    match workers.len() {
+        0 => None,
+        1..=MAX_NAMED => Some(format!("it ran {named}")),
+        count => Some(format!("it ran {named} and {} more", count - MAX_NAMED)),
+    }
+}
+
+fn down(state: &State, node: &Node) -> Symptom {
+    let workers = affected_workers(state, node, None).map(|named| format!("; {named}")).unwrap_or_default();
+    let cause = format!("its agent sends no heartbeats{workers}");
     let (summary, next) = (format!("is {}", node.status), format!("ring node inspect {}", node.name));
     let since = Some(node.unreachable_since().unwrap_or(node.status_since));
     Symptom { since, ..Symptom::new(ProblemKind::NodeDown, subject(node), summary, cause, next) }
 }
 
-fn fault(node: &Node, problem: NodeProblem) -> Symptom {
+fn fault(state: &State, node: &Node, problem: NodeProblem) -> Symptom {
     let kind = match problem.kind.as_str() {
         NodeProblem::RUNTIME_DOWN => ProblemKind::RuntimeDown,
         view::NETWORK_BLOCKED => ProblemKind::NetworkBlocked,
@@ -60,5 +66,12 @@ fn fault(node: &Node, problem: NodeProblem) -> Symptom {
     // A host can have several faults in its packet filter, and each needs its own repair.
     let is_filter = node.info.network.iter().flat_map(|network| &network.faults).any(|one| one.cause == problem.message);
     let (part, since) = (if is_filter { &problem.message } else { &problem.summary }.clone(), problem.since);
-    Symptom { part, since, ..Symptom::new(kind, subject(node), problem.summary, problem.message, problem.next_step) }
+    let workers = problem
+        .runtime
+        .as_deref()
+        .filter(|_| kind == ProblemKind::RuntimeDown)
+        .and_then(|runtime| affected_workers(state, node, Some(runtime)));
+    // A long cause loses its end.
+    let cause = workers.map(|named| format!("{named}; ")).unwrap_or_default() + &problem.message;
+    Symptom { part, since, ..Symptom::new(kind, subject(node), problem.summary, cause, problem.next_step) }
 }

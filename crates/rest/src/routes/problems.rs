@@ -67,11 +67,13 @@ async fn put_silence(
     let mut known = targets(&state);
     known.extend(state.silences(now).map(|one| one.target.clone()));
     // A mistyped target would silence nothing.
-    let spellings = [body.target.clone(), format!("{}/{}", SubjectKind::Deployment, body.target)];
-    let target = spellings.into_iter().find(|target| known.contains(target)).ok_or_else(|| {
-        ApiError::new(ErrorCode::ObjectNotFound, format!("target '{}' not found", body.target))
-            .hint("write NAMESPACE/NAME for a deployment, or one such as node/h2, volume/shop/data, namespace/shop or cluster")
-    })?;
+    let with_kinds = [SubjectKind::Deployment, SubjectKind::Node].map(|kind| format!("{kind}/{}", body.target));
+    let target =
+        std::iter::once(body.target.clone()).chain(with_kinds).find(|target| known.contains(target)).ok_or_else(|| {
+            ApiError::new(ErrorCode::ObjectNotFound, format!("target '{}' not found", body.target)).hint(
+                "write NAMESPACE/NAME for a deployment, or one such as node/h2, volume/shop/data, namespace/shop or cluster",
+            )
+        })?;
     let command = ProblemCommand::Silence { target: target.clone(), duration: body.duration, author: caller.name() };
     app.commit(&request, Command::Problems(command)).await?;
     Ok(Json(silence(&ring_state::Silence { target, until: now + body.duration, author: caller.name() })))

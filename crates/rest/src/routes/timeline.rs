@@ -8,7 +8,7 @@ use ring_api::model::TimelineEvent;
 use ring_api::problem::Problem;
 use ring_api::query::HistoryQuery;
 use ring_state::{State, Subject, TimelineEntry};
-use ring_types::{Feature, SubjectKind, Timestamp};
+use ring_types::{Feature, Name, SubjectKind, Timestamp};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -90,5 +90,25 @@ fn related(state: &State, query: &HistoryQuery) -> BTreeSet<Subject> {
             add(kind, name);
         }
     }
+    found.extend(former_routes(state, query));
     found
+}
+
+/// A deleted deployment no longer says which routes it had, so it gets those of its namespace that are gone too.
+fn former_routes(state: &State, query: &HistoryQuery) -> BTreeSet<Subject> {
+    let subjects = || state.timeline_since(Timestamp(i64::MIN)).map(|entry| &entry.subject);
+    let is_deleted = |subject: &&Subject| {
+        let names = subject.namespace.as_ref().zip(Name::new(&subject.name).ok());
+        names.is_some_and(|(namespace, name)| state.deployment_named(namespace, &name).is_none_or(|one| one.deleting))
+    };
+    let named = subjects().filter(|one| one.kind == SubjectKind::Deployment && query.names.contains(&one.name));
+    let namespaces: BTreeSet<_> = named.filter(is_deleted).map(|one| &one.namespace).collect();
+    if namespaces.is_empty() {
+        return BTreeSet::new();
+    }
+    let present: BTreeSet<_> = state.route_list().into_iter().map(|route| route.name).collect();
+    subjects()
+        .filter(|one| one.kind == SubjectKind::Route && namespaces.contains(&one.namespace) && !present.contains(&one.name))
+        .cloned()
+        .collect()
 }

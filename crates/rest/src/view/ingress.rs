@@ -26,7 +26,7 @@ pub(crate) fn ingress_settings(state: &State) -> model::FullIngressSettings {
     full
 }
 
-pub(crate) fn ingress_node(IngressReport { node, status }: IngressReport) -> model::IngressNode {
+pub(crate) fn ingress_node(IngressReport { node, status, .. }: IngressReport) -> model::IngressNode {
     let answered = status.is_ok();
     let IngressStatus { listening, connections, problems, .. } = status.unwrap_or_else(|error| IngressStatus {
         problems: vec![format!("{error}; check that its agent runs, and read the log of the agent")],

@@ -32,7 +32,11 @@ pub(crate) fn may_read_entry(caller: &Caller, entry: &TimelineEntry) -> bool {
 pub(crate) fn problem(state: &State, symptom: Symptom, caller: &Caller, now: Timestamp) -> OpenProblem {
     let names_others = matches!(
         symptom.kind,
-        ProblemKind::NodeDown | ProblemKind::NodeFault | ProblemKind::IngressDown | ProblemKind::IngressFault
+        ProblemKind::NodeDown
+            | ProblemKind::RuntimeDown
+            | ProblemKind::NodeFault
+            | ProblemKind::IngressDown
+            | ProblemKind::IngressFault
     );
     let mut view = OpenProblem::default();
     (view.kind, view.critical, view.subject) = (symptom.kind.to_string(), symptom.kind.is_critical(), subject(&symptom.subject));

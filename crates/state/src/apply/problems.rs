@@ -72,7 +72,10 @@ impl Tx<'_> {
                 ended_at: None,
                 updated_at: now,
             },
-            Some(old) if escalates => Problem { symptom, present_since: now, earlier: Span::ZERO, ended_at: None, ..*old },
+            // After the end of its cause, such as a node that was down, a subject gets its whole delay to recover.
+            Some(old) if escalates || (old.symptom.is_covered && !symptom.is_covered) => {
+                Problem { symptom, present_since: now, earlier: Span::ZERO, ended_at: None, ..*old }
+            }
             Some(old) if old.ended_at.is_some() => {
                 Problem { symptom, present_since: now, earlier: old.present_for(now), ended_at: None, ..*old }
             }

@@ -1,5 +1,7 @@
 //! The actions of users that can explain an outage, for the timeline. The audit log has all others.
 
+use std::sync::Arc;
+
 use ring_types::{DeploymentId, Kind, SubjectKind, TimelineKind, counted};
 
 use super::Tx;
@@ -33,7 +35,12 @@ fn actions(state: &State, command: &Command, reply: &Reply) -> Vec<(Subject, Str
         (Command::Apply { .. }, Reply::Deployments(outcomes)) => {
             return outcomes.iter().filter_map(|one| of(one.id, &applied(state.deployment(one.id)?, &one.outcome)?)).collect();
         }
-        (_, Reply::Deleted(ids)) => return ids.iter().filter_map(|id| of(*id, "deleted")).collect(),
+        (_, Reply::Deleted(ids)) => {
+            let stays =
+                |one: &Arc<Deployment>| state.deployments_named(&one.spec.namespace, &one.spec.name).any(|other| !other.deleting);
+            let action = |id| if state.deployment(id).is_some_and(stays) { "one version deleted" } else { "deleted" };
+            return ids.iter().filter_map(|id| of(*id, action(*id))).collect();
+        }
         (Command::RestartDeployment(request), _) => of(request.id, "restarted"),
         (Command::RollbackDeployment(request), _) => of(request.id, "rolled back"),
         (Command::ScaleDeployment { id, replicas }, _) => of(*id, &format!("scaled to {replicas}")),
