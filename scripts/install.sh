@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs or upgrades ring on this host, and lets the host join a cluster if you want. See docs/how-to/install.md.
+# Installs or upgrades ring on this host, and lets the host create or join a cluster if you want. See docs/how-to/install.md.
 set -eu
 
 # scripts/release writes both values: the address of the release, and the Ed25519 key that verifies its files.
@@ -12,9 +12,10 @@ Installs or upgrades ring on this host. Run it as root. On macOS, it installs on
 
   install.sh [--tarball]                                installs ring
   install.sh [--tarball] join ADDR --token T [OPTION]…  also joins a cluster, and starts ring as a service
+  install.sh [--tarball] init --advertise IP [OPTION]…  also creates a cluster, and starts ring as a service
   install.sh --client DIR                               installs only the command line into DIR, and needs no root
 
-OPTION is any option of `ring cluster join`, such as --role control, --name or --label.
+OPTION is any option of `ring cluster join` or `init`, such as --role control, --name or --label.
 --tarball installs into /usr/local, also on hosts with Debian packages.
 
 RING_INSTALL_URL    another address of the release files
@@ -30,13 +31,12 @@ env_file=/etc/ring/ring.env
 needrestart_file=/etc/needrestart/conf.d/ring.conf
 # Longest wait for the locks of apt and dpkg, in seconds.
 lock_timeout=900
-work='' staged='' replacing='' joining=''
+work='' staged='' replacing=''
 
 # Runs at the end, also after an error or a signal.
 finish() {
     status=$?
     trap '' EXIT HUP INT TERM
-    if [ -n "$joining" ]; then kill "$joining" 2>/dev/null || true; fi
     if [ -n "$replacing" ]; then restore_files; fi
     if [ -n "$staged" ]; then rm -rf "$staged"; fi
     if [ -n "$work" ]; then rm -rf "$work"; fi
@@ -242,36 +242,10 @@ check_not_joined() {
     [ ! -e "$RING_DATA_DIR/identity/host.json" ] || die "this host belongs to a cluster already. To start it, run: systemctl enable --now ring-agent (or ring-server on a control node). To join another cluster, first remove identity and store in $RING_DATA_DIR. Its other folders can hold the data of volumes"
 }
 
-# `ring cluster join` keeps running as a node. The service replaces it as soon as the host has joined.
-join() {
-    "$ring" cluster join "$@" &
-    joining=$!
-    while [ ! -s "$RING_DATA_DIR/identity/host.json" ]; do
-        if ! kill -0 "$joining" 2>/dev/null; then
-            joining=''
-            die "ring is installed, but this host did not join the cluster. Solve the problem above, then run this command again"
-        fi
-        sleep 1
-    done
-    kill "$joining" 2>/dev/null || true
-    wait "$joining" 2>/dev/null || true
-    joining=''
-    if runs_systemd; then
-        systemctl enable --now "$unit"
-        say "The service $unit is running."
-    else
-        say "This host has no systemd. Start ring with: ring ${unit#ring-} start"
-    fi
-}
-
-# Sets `unit` to the service for the role in the options of `ring cluster join`.
-find_unit() {
-    unit='ring-agent'
-    previous=''
-    for argument in "$@"; do
-        case "$previous $argument" in '--role control' | *' --role=control') unit='ring-server' ;; esac
-        previous=$argument
-    done
+# set_up join|init ARGUMENT...
+set_up() {
+    "$ring" host install --without-systemd "$@" ||
+        die "ring is installed, but this host did not join or create a cluster. Solve the problem above, then run this command again"
 }
 
 # The last line of this file calls `main`, so an incomplete download does nothing.
@@ -289,6 +263,7 @@ main() {
     case ${1-} in
         '') ;;
         join) [ "$#" -ge 2 ] || die "join: the address of a control node is missing (try --help)" ;;
+        init) ;;
         *) die "unknown argument '$1' (try --help)" ;;
     esac
     url=${RING_INSTALL_URL:-$url}
@@ -297,9 +272,7 @@ main() {
     system=$(uname -s)
     check_host
     if [ "$#" -gt 0 ]; then
-        [ "$system" = Linux ] || die "join: a node needs Linux. To install only the command line, omit join"
-        shift
-        find_unit "$@"
+        [ "$system" = Linux ] || die "$1: a node needs Linux. To install only the command line, omit $1"
         read_service_environment
         check_not_joined
     fi
@@ -332,7 +305,7 @@ main() {
     describe_services "$old_version" "$new_version"
     describe_docker
     has nft || [ -x /usr/sbin/nft ] || say "The cluster network needs the program nft: install the package nftables."
-    if [ "$#" -gt 0 ]; then join "$@"; fi
+    if [ "$#" -gt 0 ]; then set_up "$@"; fi
 }
 
 main "$@"

@@ -113,12 +113,13 @@ impl Agent {
             parts.spawn(export.run(move |instance| instances.contains(instance)));
         }
         let (all, history) = (Arc::clone(&instances), Arc::clone(&context.history));
-        let (drain_context, drain) = (Arc::clone(&context), config.drain_on_stop);
+        let (drain_context, drain, planned) = (Arc::clone(&context), config.drain_on_stop, config.host.planned_reboot.clone());
         parts.spawn(async move { run_sessions(config, context, all, (connection, reports)).await });
         let stop_requested = async {
             shutdown.await;
             if drain_context.host_shutdown.is_cancelled() {
-                crate::host_shutdown::run(&drain_context, &instances, drain).await;
+                crate::host_shutdown::run(&drain_context, &instances, drain.max(crate::host_shutdown::planned_time(planned)))
+                    .await;
             } else if let Some(within) = drain {
                 drain_context.drain_on_stop.drain(within).await;
             }

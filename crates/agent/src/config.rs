@@ -83,6 +83,8 @@ pub struct HostProcess {
     pub public_dir: Option<PathBuf>,
     /// Cancelled before the stop of the agent if the host shuts down. The agent then stops all instances.
     pub shutdown: CancellationToken,
+    /// A file that can have a longer time for the moves of that shutdown.
+    pub planned_reboot: Option<PathBuf>,
     /// Starts the process that thaws an instance if the agent dies during a pause. Without it, the next agent does that.
     pub thaw_guard_command: Vec<std::ffi::OsString>,
     /// The agent kills an instance that makes the host stall for lack of memory.

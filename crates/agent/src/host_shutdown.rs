@@ -27,6 +27,11 @@ const CLUSTER_TIME: Duration = Duration::from_secs(5);
 const STOP_MARGIN: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The time for moves that `ring host reboot` has written.
+pub(crate) fn planned_time(file: Option<std::path::PathBuf>) -> Option<Duration> {
+    std::fs::read_to_string(file?).ok()?.trim().parse().ok().map(ring_types::Span::duration)
+}
+
 /// Returns when no instance runs any more. With `drain_on_stop`, jobs may end and workers may move for that time.
 pub(crate) async fn run(context: &Context, instances: &Instances, drain_on_stop: Option<Duration>) {
     instances.announce(Shutdown::Begun);

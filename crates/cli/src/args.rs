@@ -7,8 +7,8 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::commands::{
     apply, backup, certificate, cluster, completions, context, convert, dashboard, delete, deployment, dev, diff, doctor, events,
-    image, ingress, init, login, namespace, network, node, release, resource, route, run, schedule, schema, silence, snapshot,
-    status, token, top, trust, user, webhook,
+    host, image, ingress, init, login, namespace, network, node, release, resource, route, run, schedule, schema, silence,
+    snapshot, status, token, top, trust, user, webhook,
 };
 use crate::env::env_var;
 use crate::format::ListArgs;
@@ -98,6 +98,9 @@ pub(crate) enum Command {
     /// Create, join and manage a cluster
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
+    /// Set up, upgrade, reboot and remove servers over SSH
+    #[command(subcommand)]
+    Host(host::HostCommand),
     /// Manage nodes, the hosts that run instances
     #[command(subcommand)]
     Node(node::NodeCommandArgs),
@@ -194,6 +197,7 @@ impl Command {
             Self::User(user::UserCommand::ResetPassword(args)) => {
                 CommandKind::Node(args.data_dir.clone(), NodeCommand::ResetPassword(args))
             }
+            Self::Host(host::HostCommand::Install(args)) => CommandKind::Node(None, NodeCommand::HostInstall(args)),
             other => CommandKind::Client(other),
         }
     }

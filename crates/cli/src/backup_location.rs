@@ -52,6 +52,14 @@ pub struct BucketKeys {
     pub(crate) region: Option<String>,
 }
 
+impl BucketKeys {
+    /// The form that `--credentials-file` reads.
+    pub(crate) fn as_env_file(&self) -> String {
+        let token = self.session_token.as_deref().unwrap_or_default();
+        format!("{ACCESS_KEY}='{}'\n{SECRET_KEY}='{}'\n{SESSION_TOKEN}='{token}'", self.access_key, self.secret_key)
+    }
+}
+
 impl LocationArgs {
     /// The folder or the bucket. The command line requires one of them, unless it names a snapshot file.
     pub fn location(&self) -> Result<BackupLocation, CliError> {

@@ -5,8 +5,8 @@ use crate::commands::deployment::DeploymentCommand;
 use crate::commands::node::NodeCommandArgs;
 use crate::commands::{
     apply, backup, certificate, cluster, completions, context, convert, dashboard, delete, deployment, dev, diff, doctor, events,
-    image, ingress, init, login, namespace, network, node, release, route, run, schedule, schema, silence, status, token, top,
-    trust, user, webhook,
+    host, image, ingress, init, login, namespace, network, node, release, route, run, schedule, schema, silence, status, token,
+    top, trust, user, webhook,
 };
 use crate::context::Context;
 use crate::control_nodes;
@@ -36,6 +36,7 @@ async fn dispatch(context: &Context, command: Command, host: Option<&dyn HostChe
         Command::Doctor(args) => doctor::run(context, host, &args).await,
         Command::Dev(args) => dev::run(context, host, args).await,
         Command::Cluster(command) => cluster::run(context, command).await,
+        Command::Host(command) => host::run(context, host, command).await,
         Command::Node(command) => node::run(context, command).await,
         Command::Network(command) => network::run(context.client()?, command).await,
         Command::Ingress(command) => ingress::run(context.client()?, command).await,

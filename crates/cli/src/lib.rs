@@ -46,8 +46,8 @@ pub use backup_location::{BucketKeys, LocationArgs};
 pub use error::{CliError, Exit};
 pub use host_checks::{Finding, HostChecks};
 pub use node::{
-    AgentStart, ClusterInit, ClusterJoin, ClusterRecover, JoinAs, NodeCommand, NodeSettings, ResetPassword, ServerStart,
-    SnapshotInspect, SnapshotList, SnapshotReport, SnapshotRestore, StoredSnapshot,
+    AgentStart, ClusterInit, ClusterJoin, ClusterRecover, HostInstall, InstallAs, JoinAs, NodeCommand, NodeSettings,
+    ResetPassword, ServerStart, SnapshotInspect, SnapshotList, SnapshotReport, SnapshotRestore, StoredSnapshot,
 };
 pub use password::{password_file, read_password};
 pub use reference::{command_reference, error_reference, help_pages};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
@@ -40,6 +40,8 @@ pub enum NodeCommand {
     SnapshotRestore(SnapshotRestore),
     /// `ring user reset-password`
     ResetPassword(ResetPassword),
+    /// `ring host install`
+    HostInstall(Box<HostInstall>),
 }
 
 impl NodeCommand {
@@ -55,6 +57,7 @@ impl NodeCommand {
             Self::SnapshotList(_) => "ring cluster snapshot list",
             Self::SnapshotRestore(_) => "ring cluster snapshot restore",
             Self::ResetPassword(_) => "ring user reset-password",
+            Self::HostInstall(_) => "ring host install",
         }
     }
 }
@@ -233,6 +236,55 @@ pub struct ClusterJoin {
     /// Data directory [env: RING_DATA_DIR]
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
+}
+
+/// `ring host install`
+#[derive(Clone, Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "flags of the command line")]
+pub struct HostInstall {
+    /// Install Docker and nftables with apt if they are missing
+    #[arg(long)]
+    pub install_docker: bool,
+    /// Further name or address at which clients reach the REST API of this control node, such as a public address behind NAT; can
+    /// be repeated
+    #[arg(long = "api-name", value_name = "NAME")]
+    pub api_names: Vec<String>,
+    /// Keep the cluster version until `ring host upgrade` has finished, so that this control node can still return
+    #[arg(long)]
+    pub hold_version: bool,
+    /// Return to the program and the units from before the last installation
+    #[arg(long, conflicts_with_all = ["install_docker", "api_names", "hold_version"])]
+    pub undo: bool,
+    /// Omit the messages about successful steps
+    #[arg(long)]
+    pub quiet: bool,
+    // The install script also supports such hosts.
+    #[arg(long, hide = true)]
+    pub without_systemd: bool,
+    #[command(subcommand)]
+    pub enrolment: Option<InstallAs>,
+}
+
+/// The way in which a host gets its identity.
+#[derive(Clone, Debug, Subcommand)]
+pub enum InstallAs {
+    /// Also create a cluster, unless this host is its control node already
+    Init(ClusterInit),
+    /// Also join a cluster, unless this host belongs to it already
+    Join(ClusterJoin),
+    /// Also create a cluster from a snapshot
+    Restore(Box<SnapshotRestore>),
+}
+
+impl InstallAs {
+    /// The value of `--data-dir`.
+    pub fn data_dir(&self) -> Option<&Path> {
+        match self {
+            Self::Init(args) => args.data_dir.as_deref(),
+            Self::Join(args) => args.data_dir.as_deref(),
+            Self::Restore(args) => args.data_dir.as_deref(),
+        }
+    }
 }
 
 /// `ring cluster recover`

@@ -140,6 +140,8 @@ fn environment() -> String {
         ("RING_ADMIN_PASSWORD", "password of `admin` at the first start; default: a random password, which is printed once"),
         ("RING_ADMIN_PASSWORD_FILE", "file with that password, like `--admin-password-file`"),
         ("RING_JOIN_TOKEN", "join token for `ring cluster join`"),
+        ("RING_SSH", "program and options with which `ring host` connects, like `--ssh`"),
+        ("RING_INSTALL_KEY", "public key that must have signed the release of `--from`; default: the key in its `install.sh`"),
         ("RING_NODE_GRACE", "grace period, after which a node without heartbeats is lost; default: 60s"),
         (
             "RING_SNAPSHOT_EVERY",

@@ -42,6 +42,11 @@ impl Paths {
         Self::from_env(config_file.or(of_service), data_dir, rustix::process::geteuid().is_root(), variable)
     }
 
+    /// The paths of the service, whatever the environment of this process says.
+    pub fn of_service() -> Result<Self, ConfigError> {
+        Self::from_env(None, None, true, |name| service::service_variable(name).map(PathBuf::from))
+    }
+
     /// The directory for the records of [`crate::KnownNode`].
     pub(crate) fn nodes_dir(&self) -> PathBuf {
         let is_default = service::applies() && service::node_variable("RING_CONFIG_DIR").is_none();

@@ -10,6 +10,12 @@ pub(crate) const DIR: &str = "/etc/ring";
 /// The configuration file of the service.
 pub const SERVICE_CONFIG_FILE: &str = "/etc/ring/config.toml";
 const ENVIRONMENT_FILE: &str = "/etc/ring/ring.env";
+/// In the data directory. While it exists, this control node does not raise the cluster version.
+pub const VERSION_HOLD_FILE: &str = "upgrade-hold";
+/// In the data directory. Each line is a further name or address for the certificate of the REST API.
+pub const API_NAMES_FILE: &str = "api-names";
+/// Has the time that workers get to leave this node at the next shutdown.
+pub const PLANNED_REBOOT_FILE: &str = "/run/ring-reboot";
 
 fn own_variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
@@ -28,7 +34,12 @@ pub fn has_service() -> bool {
 
 /// A variable for a node command: from the environment, else from `ring.env` of the service. An empty value counts as none.
 pub fn node_variable(name: &str) -> Option<String> {
-    own_variable(name).or_else(|| find_variable(&std::fs::read_to_string(ENVIRONMENT_FILE).ok().filter(|_| applies())?, name))
+    own_variable(name).or_else(|| applies().then(|| service_variable(name))?)
+}
+
+/// A variable from `ring.env` of the service.
+pub fn service_variable(name: &str) -> Option<String> {
+    find_variable(&std::fs::read_to_string(ENVIRONMENT_FILE).ok()?, name)
 }
 
 /// As in systemd, the last assignment counts.

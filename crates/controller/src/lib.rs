@@ -87,7 +87,7 @@ impl Controllers {
                 "cluster-version",
                 cluster.clone(),
                 stop.clone(),
-                version_upgrade::VersionUpgrade,
+                version_upgrade::VersionUpgrade { hold_file: options.hold_file.clone() },
             ));
         }
         if let Some(removal) = options.remove_dead_after.map(dead_member_cleanup::DeadMemberCleanup::new) {

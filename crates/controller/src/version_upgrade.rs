@@ -15,7 +15,9 @@ use crate::supervise::Controller;
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Clone)]
-pub(crate) struct VersionUpgrade;
+pub(crate) struct VersionUpgrade {
+    pub(crate) hold_file: Option<std::path::PathBuf>,
+}
 
 /// Returns the highest version that all members support, or None if one member did not answer.
 fn common_version(members: &[MemberVersion]) -> Option<ClusterVersion> {
@@ -36,7 +38,8 @@ async fn raise_version(cluster: &impl Cluster) -> Result<(), ProposeError> {
 impl<C: Cluster> Controller<C> for VersionUpgrade {
     async fn run(self, cluster: C) {
         while cluster.local().cluster_version() < SUPPORTED_VERSION {
-            match raise_version(&cluster).await {
+            let is_held = self.hold_file.as_ref().is_some_and(|file| file.try_exists().unwrap_or(true));
+            match if is_held { Ok(()) } else { raise_version(&cluster).await } {
                 Ok(()) => sleep(CHECK_INTERVAL).await,
                 Err(ProposeError::Shutdown | ProposeError::Storage(_)) => return,
                 Err(error) => {

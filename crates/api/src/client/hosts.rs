@@ -37,6 +37,10 @@ impl Hosts {
         Ok(Self { urls, preferred: AtomicUsize::new(0) })
     }
 
+    pub(super) fn each(&self) -> impl Iterator<Item = Self> {
+        self.urls.iter().map(|url| Self { urls: vec![url.clone()], preferred: AtomicUsize::new(0) })
+    }
+
     /// True if at least one address uses TLS.
     pub fn speak_tls(&self) -> bool {
         self.urls.iter().any(|url| url.scheme() == "https")

@@ -110,6 +110,11 @@ impl Client {
         Self::trusting(hosts, token, patience, Trust::System)
     }
 
+    /// One client for each address, for answers that differ between control nodes.
+    pub fn for_each_host(&self) -> Vec<Self> {
+        self.hosts.each().map(|hosts| Self { hosts: Arc::new(hosts), ..self.clone() }).collect()
+    }
+
     /// Creates a client with other trust settings.
     ///
     /// # Errors

@@ -212,7 +212,7 @@ async fn voter_warning_after_change(client: &Client) -> Option<String> {
 }
 
 /// An even number of voters tolerates no more failures than one voter less.
-fn voter_warning(members: &[Member]) -> Option<String> {
+pub(super) fn voter_warning(members: &[Member]) -> Option<String> {
     match members.iter().filter(|member| member.role == MemberRole::Voter).count() {
         2 => Some("the cluster has 2 voters: if one fails, it rejects all writes; add a third control node".to_owned()),
         votes if votes > 0 && votes % 2 == 0 => {
@@ -239,6 +239,7 @@ async fn token(client: &Client, command: TokenCommand) -> Result<Reply, CliError
                 .note(format!("join token created (id {}, role {}{until}); it is not shown again", created.id, created.role));
             let Some(command) = created.join_command else { return Ok(reply) };
             let reply = reply.note(format!("run on the new host: {command}"));
+            let reply = reply.note("for a service, write `ring host install join` in place of `ring cluster join`");
             Ok(match install_command(&command) {
                 Some(command) => reply.note(format!("or install ring there and join with one command: {command}")),
                 None => reply,
@@ -255,7 +256,7 @@ async fn token(client: &Client, command: TokenCommand) -> Result<Reply, CliError
 }
 
 /// Creates a token for the replacement of a node. An older control node ignores the node and creates a token for new ones.
-async fn replacement_token(
+pub(super) async fn replacement_token(
     client: &Client,
     node: &str,
     request: &CreateJoinToken,
@@ -279,7 +280,9 @@ fn install_command(join_command: &str) -> Option<String> {
 fn describe_level(status: &ClusterStatus) -> String {
     let (now, then) = (status.level, status.level_of_release);
     match status.lagging.as_slice() {
-        [] => format!("{now}; all control nodes support {then}, so it rises soon unless server.upgrade.hold is set"),
+        [] => format!(
+            "{now}; all control nodes support {then}, so it rises soon unless server.upgrade.hold is set, or `ring host upgrade` has not finished"
+        ),
         names => format!("{now}; {then} needs an upgrade of {}", names.join(", ")),
     }
 }

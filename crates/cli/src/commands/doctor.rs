@@ -61,6 +61,12 @@ pub(crate) async fn run(context: &Context, host: Option<&dyn HostChecks>, args: 
     Err(CliError::ChecksFailed(failed))
 }
 
+/// Describes the failures in the JSON output of `ring doctor`.
+pub(super) fn failed_checks(json: &str) -> Vec<String> {
+    let checks: Vec<Check> = serde_json::from_str(json).unwrap_or_default();
+    checks.iter().filter(|one| one.result == CheckResult::Failed).map(|one| format!("{}: {}", one.check, one.detail)).collect()
+}
+
 /// The checks that need no cluster.
 async fn local_checks(context: &Context, host: Option<&dyn HostChecks>, args: &DoctorArgs, platform: Platform) -> Vec<Check> {
     // The other checks read cgroups and suggest systemd commands, and one creates the data directory.

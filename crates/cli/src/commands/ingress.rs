@@ -7,8 +7,8 @@ mod role;
 use clap::Subcommand;
 use ring_api::client::Client;
 
-pub(super) use self::role::missing_role;
 use self::role::{NO_INGRESS_NODE, problems};
+pub(super) use self::role::{enable_role, missing_role};
 use crate::error::CliError;
 use crate::format::OutputArgs;
 use crate::output::{Reply, stdout_info};

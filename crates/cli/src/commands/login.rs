@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use clap::Args;
 use ring_api::client::{BY_HOST, ClientError};
 use ring_api::errors::ErrorCode;
-use ring_api::model::{LoginRequest, Role};
+use ring_api::model::{LoginReply, LoginRequest, Role};
 use ring_config::{ApiSection, ContextSection};
 use url::Url;
 
 use super::browser_login::{self, BrowserArgs};
 use crate::config::{Credential, Credentials, edit};
-use crate::context::{Context, Target, trust_from_env};
+use crate::context::{Context, Target, has_env_hosts, trust_from_env};
 use crate::control_nodes;
 use crate::error::CliError;
 use crate::output::Reply;
@@ -64,22 +64,56 @@ pub(crate) async fn login(context: &Context, args: LoginArgs) -> Result<Reply, C
         let password = args.password.clone().map_or_else(|| read_password(&args.username), Ok)?;
         client.login(&LoginRequest { username: args.username.clone(), password }).await?
     };
-    if args.selects_cluster() {
-        edit::put_context(&context.paths.config_file, &target.context, &context_section(&target)?)?;
-    }
-    let path = context.paths.credentials();
-    let mut credentials = Credentials::load(&path)?;
-    let username = reply.user.username;
-    // The login also succeeds without the list of other control nodes.
-    // Most rules for people lack `cluster:read`, and their printed command already names all control nodes.
     let has_role = args.browser.trust.is_none() || reply.user.role == Role::Admin;
-    let session = target.client(Some(reply.token.clone()))?;
-    let control_nodes = if has_role { control_nodes::fetch(&session, &target).await.ok() } else { None };
-    credentials.set(&target.context, Credential { token: reply.token, username: username.clone(), control_nodes });
-    credentials.save(&path)?;
+    if args.selects_cluster() {
+        put_context(context, &target)?;
+    }
+    // Most rules for people lack `cluster:read`, and their printed command already names all control nodes.
+    store_token(context, &target, &reply, has_role).await?;
+    let username = &reply.user.username;
     let until = reply.expires_at.map(|time| format!(" until {}", crate::time::format_time(time))).unwrap_or_default();
     let role = if args.browser.trust.is_none() { format!(" ({})", reply.user.role) } else { String::new() };
     Ok(Reply::default().note(format!("logged in as '{username}'{role} at {}{until}", target.hosts)))
+}
+
+pub(super) fn put_context(context: &Context, target: &Target) -> Result<(), CliError> {
+    edit::put_context(&context.paths.config_file, &target.context, &context_section(target)?)
+}
+
+pub(super) async fn store_token(
+    context: &Context,
+    target: &Target,
+    login: &LoginReply,
+    reads_cluster: bool,
+) -> Result<(), CliError> {
+    // The login also succeeds without the list of other control nodes.
+    let session = target.client(Some(login.token.clone()))?;
+    let control_nodes = if reads_cluster { control_nodes::fetch(&session, target).await.ok() } else { None };
+    let path = context.paths.credentials();
+    let mut credentials = Credentials::load(&path)?;
+    credentials
+        .set(&target.context, Credential { token: login.token.clone(), username: login.user.username.clone(), control_nodes });
+    credentials.save(&path)
+}
+
+/// Changes the control nodes of the selected context. The last one is replaced by the others that the cluster has named.
+pub(super) fn change_hosts(context: &Context, change: impl Fn(&mut Vec<Url>)) -> Result<(), CliError> {
+    let target = context.target()?;
+    let is_from_file =
+        context.file.contexts.contains_key(&target.context) && !has_env_hosts() && trust_from_env()? == (None, None);
+    let before = target.parse_hosts()?.urls().to_vec();
+    let mut urls = before.clone();
+    change(&mut urls);
+    if urls.is_empty() {
+        let known =
+            context.credential(&target)?.and_then(|stored| stored.control_nodes).filter(|nodes| nodes.authority.is_none());
+        urls.extend(known.iter().flat_map(|nodes| &nodes.urls).filter_map(|url| url.parse::<Url>().ok()));
+        change(&mut urls);
+    }
+    if !is_from_file || urls.is_empty() || urls == before {
+        return Ok(());
+    }
+    put_context(context, &Target { hosts: urls.iter().map(Url::as_str).collect::<Vec<_>>().join(","), ..target })
 }
 
 /// A person whose single sign-on has ended has no password, so the next step names the trust rule.

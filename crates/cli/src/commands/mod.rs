@@ -25,6 +25,7 @@ mod exec_session;
 mod explain;
 #[cfg(test)]
 pub(crate) mod fixtures;
+pub(crate) mod host;
 pub(crate) mod image;
 mod image_names;
 mod image_progress;

@@ -60,7 +60,7 @@ pub(crate) async fn save(client: &Client, args: &Save) -> Result<Reply, CliError
 }
 
 /// The file gets its final name when it is complete and synced.
-async fn to_file(client: &Client, path: &Path) -> Result<Reply, CliError> {
+pub(super) async fn to_file(client: &Client, path: &Path) -> Result<Reply, CliError> {
     let failed = |action: &'static str| {
         let path = path.to_owned();
         move |error: io::Error| CliError::Usage(format!("cannot {action} {}: {error}", path.display()))

@@ -46,7 +46,7 @@ section! {
             .default("issued by the cluster");
         key: Option<PathBuf> => key("PEM file with the key of that certificate", r#""/etc/ring/api.key""#);
         names: Vec<String> =>
-            key("additional names of this host in the certificate that the cluster issues", r#"["ring.example.com"]"#)
+            key("additional names or addresses of this host in the certificate that the cluster issues", r#"["ring.example.com"]"#)
                 .warn_unless(is_host_name, "write a host name without scheme and port, such as ring.example.com");
     }
 }

@@ -64,15 +64,15 @@ pub(super) fn public(settings: &NodeSettings, host: &AgentHost) -> AgentHost {
 
 /// `ring cluster join --role agent`
 pub(super) async fn join(settings: &NodeSettings, args: ClusterJoin) -> anyhow::Result<()> {
-    if args.no_agent || args.plain_http || args.api_listen.is_some() {
-        bail!("--no-agent, --api-listen and --plain-http need --role control");
-    }
-    let dir = enrol(settings, args, JoinRole::Agent).await?;
+    let dir = enrol(settings, args, JoinRole::Agent, false).await?;
     load_and_run(settings, (&dir, &[]), true, signals::listen(settings)?).await
 }
 
 /// Joins the cluster, and reports what a former node has left on this host. Returns the held data directory.
-pub(super) async fn enrol(settings: &NodeSettings, args: ClusterJoin, role: JoinRole) -> anyhow::Result<PathBuf> {
+pub(super) async fn enrol(settings: &NodeSettings, args: ClusterJoin, role: JoinRole, is_quiet: bool) -> anyhow::Result<PathBuf> {
+    if role == JoinRole::Agent && (args.no_agent || args.plain_http || args.api_listen.is_some()) {
+        bail!("--no-agent, --api-listen and --plain-http need --role control");
+    }
     let options = options(settings, args, role)?;
     if let Some(problem) = leftovers::unsupervised_processes(&options.data_dir).filter(|_| options.replace.is_some()) {
         bail!(problem);
@@ -80,7 +80,9 @@ pub(super) async fn enrol(settings: &NodeSettings, args: ClusterJoin, role: Join
     let options = JoinOptions { data_dir: identity::create(&settings.paths)?, ..options };
     let joined = join_cluster(&options).await?;
     identity::remember_current(&settings.paths);
-    print_joined(&options, &joined.record);
+    if !is_quiet {
+        print_joined(&options, &joined.record);
+    }
     leftovers::report(settings, &joined.former_nodes).await;
     Ok(options.data_dir)
 }
@@ -119,7 +121,7 @@ fn options(settings: &NodeSettings, args: ClusterJoin, role: JoinRole) -> anyhow
 }
 
 /// Reads the join token from a file or standard input.
-fn join_token(path: &Path) -> anyhow::Result<String> {
+pub(super) fn join_token(path: &Path) -> anyhow::Result<String> {
     let text = if path == Path::new("-") { std::io::read_to_string(std::io::stdin()) } else { std::fs::read_to_string(path) };
     let text = text.with_context(|| format!("--token-file: cannot read {}", path.display()))?;
     match text.trim() {
@@ -225,6 +227,7 @@ fn host_process(settings: &NodeSettings, data_dir: &Path, shutdown: tokio_util::
     HostProcess {
         public_dir: Some(data_dir.to_owned()),
         shutdown,
+        planned_reboot: Some(ring_config::PLANNED_REBOOT_FILE.into()),
         thaw_guard_command: vec![runtimes::SELF.into(), super::THAW_GUARD.into()],
         kills_on_memory_stall: settings.config.server.agent.kill_on_memory_stall.unwrap_or(true),
     }

@@ -8,7 +8,8 @@ use ring_cli::output::print_note;
 use ring_cli::{ClusterInit, ClusterJoin, NodeSettings, ServerStart};
 use ring_server::JoinRole;
 use ring_server::node::{
-    AgentHost, ApiNotice, ControlNode, InitOptions, Settings, StartOptions, init as init_cluster, release_leadership,
+    AgentHost, ApiNotice, ControlNode, InitOptions, Settings, StartOptions, init as init_cluster, init_stopped,
+    release_leadership,
 };
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -76,6 +77,17 @@ pub(super) async fn start(settings: &NodeSettings, args: &ServerStart) -> anyhow
 /// `ring cluster init`
 pub(super) async fn init(settings: &NodeSettings, args: ClusterInit) -> anyhow::Result<()> {
     let stop = signals::listen(settings)?;
+    let (node, info) = init_cluster(cluster_options(settings, args)?).await?;
+    let first = FirstStart { info, login: login_command(settings, &node), is_single_host: false };
+    serve(settings, node, true, Start::First(first), stop).await
+}
+
+/// `ring host install init`. Returns the password of `admin` if it was generated.
+pub(super) async fn create(settings: &NodeSettings, args: ClusterInit) -> anyhow::Result<Option<zeroize::Zeroizing<String>>> {
+    Ok(init_stopped(cluster_options(settings, args)?).await?)
+}
+
+fn cluster_options(settings: &NodeSettings, args: ClusterInit) -> anyhow::Result<InitOptions> {
     let mut options = init_options(settings, args.advertise, args.admin_password_file.as_deref(), args.plain_http)?;
     options.api_listen = args.api_listen;
     if let Some(plan) = args.network_range
@@ -88,9 +100,7 @@ pub(super) async fn init(settings: &NodeSettings, args: ClusterInit) -> anyhow::
     options.labels = args.labels.into_iter().collect();
     options.with_agent = !args.no_agent;
     options.data_dir = identity::create(&settings.paths)?;
-    let (node, info) = init_cluster(options).await?;
-    let first = FirstStart { info, login: login_command(settings, &node), is_single_host: false };
-    serve(settings, node, true, Start::First(first), stop).await
+    Ok(options)
 }
 
 /// `ring cluster join --role control`
@@ -98,7 +108,7 @@ pub(super) async fn join(settings: &NodeSettings, args: ClusterJoin) -> anyhow::
     let stop = signals::listen(settings)?;
     let node_settings = control_settings(settings, args.plain_http)?;
     let options = StartOptions {
-        data_dir: agent::enrol(settings, args, JoinRole::Control).await?,
+        data_dir: agent::enrol(settings, args, JoinRole::Control, false).await?,
         advertise: None,
         control_nodes: Vec::new(),
         api_listen: None,

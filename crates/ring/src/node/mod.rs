@@ -7,11 +7,13 @@ mod first_start;
 mod given;
 mod identity;
 mod ingress;
+mod install;
 mod leftovers;
 mod logging;
 mod micro_vms;
 mod network;
 mod options;
+mod reach;
 mod recovery;
 mod reset;
 mod runtimes;
@@ -26,7 +28,7 @@ use std::thread::available_parallelism;
 use anyhow::Context;
 use ring_agent::AgentError;
 use ring_cli::output::{print_error, print_error_message};
-use ring_cli::{CliError, Exit, JoinAs, NodeCommand, NodeSettings};
+use ring_cli::{CliError, Exit, HostInstall, JoinAs, NodeCommand, NodeSettings};
 use ring_config::Paths;
 use ring_runtime::priority;
 use ring_server::node::NodeError;
@@ -63,6 +65,12 @@ const MAX_WORKERS: usize = 8;
 pub(super) fn run_helper() -> Option<ExitCode> {
     let mut args = std::env::args_os().skip(1);
     let first = args.next()?;
+    match first.to_str() {
+        Some("__describe") => return Some(reach::describe()),
+        Some("__listen") => return Some(reach::listen(args.next()?.to_str()?)),
+        Some("__reach") => return Some(reach::reach(args)),
+        _ => {}
+    }
     if first == OsStr::new(REMEMBER) {
         Paths::resolve_node(None, None).iter().for_each(identity::remember_current);
         return Some(ExitCode::SUCCESS);
@@ -111,6 +119,7 @@ pub(super) fn report_broken_config(error: &CliError) -> ExitCode {
 /// Runs a node command until it ends, fails or is stopped by a signal.
 pub(super) fn run(settings: &NodeSettings, command: NodeCommand) -> ExitCode {
     match &command {
+        NodeCommand::HostInstall(args) => return install::run(HostInstall::clone(args)),
         NodeCommand::ResetPassword(args) => return reset::run(settings, args),
         NodeCommand::SnapshotInspect(args) => return recovery::inspect(args),
         NodeCommand::SnapshotList(args) => return recovery::list(settings, args),
@@ -177,7 +186,8 @@ async fn dispatch(settings: &NodeSettings, command: NodeCommand) -> anyhow::Resu
     }
     match command {
         // `run` has already handled these commands.
-        NodeCommand::ResetPassword(_)
+        NodeCommand::HostInstall(_)
+        | NodeCommand::ResetPassword(_)
         | NodeCommand::SnapshotInspect(_)
         | NodeCommand::SnapshotList(_)
         | NodeCommand::SnapshotRestore(_)

@@ -87,7 +87,7 @@ pub(super) fn list(settings: &NodeSettings, args: &SnapshotList) -> ExitCode {
 
 /// Creates a cluster on this host from a snapshot.
 pub(super) fn restore(settings: &NodeSettings, args: &SnapshotRestore) -> ExitCode {
-    exit_code(restore_snapshot(settings, args).map(|restored| {
+    exit_code(restore_snapshot(settings, args, true).map(|restored| {
         let RestoreResult { summary, generation, member, continues_node, join_commands, .. } = restored;
         print_note(&format!(
             "Restored cluster {} as of {} (log index {}). It continues with generation {generation}, and this host is control \
@@ -114,6 +114,19 @@ pub(super) fn restore(settings: &NodeSettings, args: &SnapshotRestore) -> ExitCo
     }))
 }
 
+/// `ring host install restore`. It creates no join tokens, because its output goes to logs.
+pub(super) fn restore_for_service(settings: &NodeSettings, args: &SnapshotRestore) -> anyhow::Result<()> {
+    let explain =
+        |(message, hint): Failure| anyhow::anyhow!("{message}{}", hint.map(|hint| format!("; {hint}")).unwrap_or_default());
+    let RestoreResult { summary, member, .. } = restore_snapshot(settings, args, false).map_err(explain)?;
+    print_note(&format!(
+        "Restored the cluster as of {}, with this host as '{}'.",
+        summary.created_at.whole_seconds(),
+        member.name
+    ));
+    Ok(())
+}
+
 fn print_recovery_steps(join_commands: &[String], is_drill: bool) {
     if is_drill {
         print_note("This is a drill. Nothing runs until you name it in `ring start`, and nothing is written to backup targets.");
@@ -135,7 +148,7 @@ fn plain(error: anyhow::Error) -> Failure {
     (format!("{error:#}"), None)
 }
 
-fn restore_snapshot(settings: &NodeSettings, args: &SnapshotRestore) -> Result<RestoreResult, Failure> {
+fn restore_snapshot(settings: &NodeSettings, args: &SnapshotRestore, invites: bool) -> Result<RestoreResult, Failure> {
     let node = node_settings(settings).map_err(plain)?;
     if let Some(problem) = unsupervised_processes(&settings.paths.data_dir).filter(|_| !args.no_agent) {
         return Err((problem, None));
@@ -152,6 +165,7 @@ fn restore_snapshot(settings: &NodeSettings, args: &SnapshotRestore) -> Result<R
         hold_version: node.controllers.hold_version,
         hosts_lost: args.hosts_lost,
         drill: args.drill,
+        invites,
         key: secret_key(settings, args.secret_key_file.as_deref())?,
         stores_key: node.secret_key.is_none() || args.secret_key_file.is_some(),
         certificate_lifetime: node.certificate_lifetime,

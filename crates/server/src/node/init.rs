@@ -21,6 +21,7 @@ use zeroize::Zeroizing;
 use super::control_node::{ControlNodeBuilder, Ports};
 use super::copy_check::record_start;
 use super::host::{Settings, api_address, api_listen, cluster_listen, resolve_name, store_dir};
+use super::replacement::set_foreign_ledger_aside;
 use super::{ControlNode, NodeError};
 use crate::services::EnrolError;
 
@@ -67,6 +68,30 @@ const FIRST_MEMBER: MemberId = MemberId(1);
 /// # Errors
 /// [`NodeError`] when the host already belongs to a cluster, a port is in use, or a file cannot be written.
 pub async fn init(options: InitOptions) -> Result<(ControlNode, BootstrapInfo), NodeError> {
+    let invite = async |store: &Store, issuer: CertificateIssuer| {
+        Ok((
+            create_join_token(store, &issuer, JoinRole::Control).await?,
+            create_join_token(store, &issuer, JoinRole::Agent).await?,
+        ))
+    };
+    let (node, admin_password, (join_control, join_agent)) = create(options, invite).await?;
+    Ok((node, BootstrapInfo { admin_password, join_control, join_agent }))
+}
+
+/// Creates a cluster without join tokens, for a service that starts it. Returns the password of `admin` if it was generated.
+///
+/// # Errors
+/// As for [`init`].
+pub async fn init_stopped(options: InitOptions) -> Result<Option<Zeroizing<String>>, NodeError> {
+    let (node, password, ()) = create(options, async |_, _| Ok(())).await?;
+    node.run(std::future::ready(())).await.map(|()| password)
+}
+
+/// `prepare` runs before the identity is written, so its failure leaves no half of a cluster that could start.
+async fn create<T>(
+    options: InitOptions,
+    prepare: impl AsyncFnOnce(&Store, CertificateIssuer) -> Result<T, NodeError>,
+) -> Result<(ControlNode, Option<Zeroizing<String>>, T), NodeError> {
     options.settings.api.check().map_err(NodeError::ApiCertificate)?;
     let files = HostFiles::new(&options.data_dir);
     if let Some(record) = files.record()? {
@@ -94,16 +119,13 @@ pub async fn init(options: InitOptions) -> Result<(ControlNode, BootstrapInfo), 
     if let Some(node) = record.node {
         builder.host_enroller(&store).enrol_member_node(FIRST_MEMBER, node, &name, &options.labels).await?;
     }
-    let issuer = builder.certificate_issuer();
-    let first = BootstrapInfo {
-        admin_password: password,
-        join_control: create_join_token(&store, &issuer, JoinRole::Control).await?,
-        join_agent: create_join_token(&store, &issuer, JoinRole::Agent).await?,
-    };
+    let prepared = prepare(&store, builder.certificate_issuer()).await?;
+    // The host can have been a node of another cluster.
+    record.node.map_or(Ok(()), |node| set_foreign_ledger_aside(&options.data_dir, node))?;
     files.write_record(&record)?;
     record_start(&files);
     let node = builder.start(store, ports)?;
-    Ok((node, first))
+    Ok((node, password, prepared))
 }
 
 fn choose_key(options: &InitOptions, files: &HostFiles) -> Result<SecretKey, NodeError> {

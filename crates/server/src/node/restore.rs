@@ -49,6 +49,8 @@ pub struct RestoreOptions {
     pub hosts_lost: bool,
     /// See [`NewIncarnation::drill`].
     pub drill: bool,
+    /// Without the former hosts, create a join token for each of them.
+    pub invites: bool,
     /// The secret key of the cluster.
     pub key: SecretKey,
     /// False if the environment has the key, so that the data directory needs none.
@@ -112,7 +114,8 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreResult, NodeError> {
     // This host is the only control node, so all control nodes support the version.
     let mut commands = Vec::from_iter(without_hosts.then_some(Command::RaiseLevel { level: Feature::RestoreModes.version() }));
     commands.push(audited("ring cluster snapshot restore", "cluster.restore", begin));
-    let invited = if without_hosts { invitations(&backup.state, &authority, &member, former) } else { Vec::new() };
+    let invited =
+        if without_hosts && options.invites { invitations(&backup.state, &authority, &member, former) } else { Vec::new() };
     let (tokens, join_commands): (Vec<_>, _) = invited.into_iter().unzip();
     commands.extend(tokens);
     if let Some(node) = record.node {

@@ -1,10 +1,10 @@
 //! A line of the output of `ring doctor`.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::output::{Cell, Row};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum CheckResult {
     Ok,
@@ -16,7 +16,7 @@ pub(super) enum CheckResult {
 }
 
 /// A check with its result.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Check {
     pub(super) check: String,
     pub(super) result: CheckResult,

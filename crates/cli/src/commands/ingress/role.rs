@@ -27,6 +27,10 @@ pub(crate) struct Nodes {
     nodes: Vec<String>,
 }
 
+pub(crate) async fn enable_role(client: &Client, nodes: Vec<String>) -> Result<Reply, CliError> {
+    enable(client, &Nodes { nodes }).await
+}
+
 /// Problems of the nodes are only warnings, because the role is stored and the nodes keep trying.
 pub(super) async fn enable(client: &Client, args: &Nodes) -> Result<Reply, CliError> {
     let nodes = set_role(client, args, true).await?;

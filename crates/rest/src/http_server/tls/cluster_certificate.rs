@@ -28,7 +28,7 @@ pub(crate) struct ApiCertificateSigner {
     pub(crate) certificate_issuer: CertificateIssuer,
     /// The name of the control node.
     pub(crate) name: String,
-    /// Additional DNS names from the configuration.
+    /// Additional DNS names and addresses from the configuration.
     pub(crate) names: Vec<String>,
     /// The address at which other hosts reach the API.
     pub(crate) address: IpAddr,
@@ -55,6 +55,8 @@ impl ApiCertificateSigner {
     fn ip_addresses(&self) -> Vec<IpAddr> {
         let first = [self.address, Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
         let mut all = first.to_vec();
+        // Behind NAT, no interface has the address that clients use.
+        all.extend(self.names.iter().filter_map(|name| name.parse().ok()).filter(|named: &IpAddr| !first.contains(named)));
         let Ok(interfaces) = Networks::new_with_refreshed_list() else { return all };
         for network in interfaces.values().flat_map(sysinfo::NetworkData::ip_networks) {
             let link_local = matches!(network.addr, IpAddr::V6(ip) if ip.is_unicast_link_local());

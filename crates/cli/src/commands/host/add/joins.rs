@@ -1,0 +1,109 @@
+//! Lets hosts join a running cluster, each with a token for one use.
+
+use ring_api::client::Client;
+use ring_api::model::{CreateJoinToken, JoinRole};
+use ring_types::{JoinTokenId, Span};
+
+use super::super::facts::Facts;
+use super::super::fleet::Fleet;
+use super::super::health::Baseline;
+use super::super::remote::{Host, all_or_none, for_each};
+use super::request::{Newcomer, Setup};
+use crate::commands::cluster::replacement_token;
+use crate::error::CliError;
+
+/// The installation of Docker precedes the use of the token.
+const TOKEN_LIFETIME: Span = Span::seconds(30 * 60);
+
+pub(super) async fn run(setup: &Setup<'_>, client: &Client, newcomers: &[Newcomer<'_>]) -> Result<(), CliError> {
+    for id in setup.records.load()?.tokens {
+        revoke(setup, client, id).await?;
+    }
+    let is_new = |host: &Host| newcomers.iter().any(|new| new.host.destination() == host.destination());
+    for host in setup.hosts.iter().filter(|host| !is_new(host) && !host.facts.runs_ring()) {
+        host.start_service().await?;
+    }
+    let others =
+        for_each(setup.hosts.iter().filter(|host| !is_new(host)), async |host| wait_ready(setup, client, host).await).await;
+    all_or_none(others, "not all hosts work")?;
+    let places = places(setup, &Fleet::read(client).await?, newcomers);
+    let (controls, agents): (Vec<_>, Vec<_>) = newcomers.iter().zip(places).partition(|(new, _)| new.is_control);
+    // Raft changes its voters one at a time.
+    for (new, place) in controls {
+        join(setup, client, new, place.as_deref()).await?;
+    }
+    let joined = for_each(agents, async |(new, place)| join(setup, client, new, place.as_deref()).await).await;
+    all_or_none(joined, "not all hosts have joined").map(drop)
+}
+
+/// The node that each host continues. After a restore, a host takes the lost node with its name, or else the next one.
+fn places(setup: &Setup<'_>, fleet: &Fleet, newcomers: &[Newcomer<'_>]) -> Vec<Option<String>> {
+    if setup.args.restore.is_none() {
+        return newcomers.iter().map(|_| setup.args.replace.clone()).collect();
+    }
+    let mut lost: Vec<_> =
+        fleet.all.iter().filter(|one| one.member.is_none() && one.is_down()).filter_map(|one| one.node.as_ref()).collect();
+    // With fewer hosts, the routes must still have their nodes.
+    lost.sort_by_key(|node| !node.ingress);
+    let mut take = |name: Option<&str>| {
+        lost.iter().position(|node| name.is_none_or(|name| node.name == name)).map(|at| lost.remove(at).name.clone())
+    };
+    let named: Vec<_> = newcomers.iter().map(|new| take(Some(&new.host.facts.hostname))).collect();
+    named.into_iter().map(|place| place.or_else(|| take(None))).collect()
+}
+
+async fn join(setup: &Setup<'_>, client: &Client, new: &Newcomer<'_>, place: Option<&str>) -> Result<(), CliError> {
+    let (host, mut members) = (new.host, client.members().await?);
+    host.say("installing and joining");
+    if let Some(at) = members.iter().position(|one| Some(one.name.as_str()) == place && one.reachable == Some(false)) {
+        client.remove_member(members.remove(at).id).await?;
+    }
+    let role = if new.is_control { JoinRole::Control } else { JoinRole::Agent };
+    let request = CreateJoinToken { role, expires_in: Some(TOKEN_LIFETIME), uses: Some(1) };
+    let token = match place {
+        Some(node) => replacement_token(client, node, &CreateJoinToken { uses: None, ..request }).await?,
+        None => client.create_join_token(&request).await?.object,
+    };
+    setup.records.change(|all| all.tokens.push(token.id))?;
+    members.sort_by_key(|one| one.reachable == Some(false));
+    let mut job = setup.args.job(new, "join");
+    job.word(members.iter().map(|one| one.address.as_str()).collect::<Vec<_>>().join(","));
+    job.option("role", role).secret("token-file", token.token.as_deref().unwrap_or_default());
+    if let Some(node) = place {
+        job.option("replace", node);
+    }
+    let installed = host.install("the installation has failed", &job).await;
+    let revoked = revoke(setup, client, token.id).await;
+    installed?;
+    wait_ready(setup, client, host).await?;
+    // A second control node takes the quorum away for a moment.
+    if revoked.is_err() {
+        revoke(setup, client, token.id).await?;
+    }
+    Ok(())
+}
+
+async fn revoke(setup: &Setup<'_>, client: &Client, id: JoinTokenId) -> Result<(), CliError> {
+    match client.revoke_join_token(id).await {
+        Err(error) if error.status() != Some(404) => Err(error.into()),
+        _ => setup.records.change(|all| all.tokens.retain(|one| *one != id)),
+    }
+}
+
+/// Also remembers the destination, so that the other commands find a host that does not become ready.
+async fn wait_ready(setup: &Setup<'_>, client: &Client, host: &Host) -> Result<(), CliError> {
+    // A node that is ready in the fleet has already written its generation.
+    let (fleet, facts) = (Fleet::read(client).await?, Facts::read(&host.ssh).await?);
+    let hint = "see there: journalctl -u ring-server -u ring-agent";
+    let roles = fleet.of(&facts).ok_or_else(|| host.error("the cluster does not accept it", hint))?;
+    setup.records.change(|all| {
+        all.destinations.retain(|_, known| known != host.destination());
+        all.destinations.insert(roles.name.clone(), host.destination().to_owned());
+    })?;
+    Baseline::default().wait(client, roles, setup.args.timeout).await?;
+    if !Facts::read(&host.ssh).await?.runs_ring() {
+        return Err(host.error(format!("its service has ended, and another host runs as '{}'", roles.name), hint));
+    }
+    host.say(&format!("ready as {} '{}'", roles.kind(), roles.name));
+    Ok(())
+}

@@ -1,0 +1,276 @@
+//! `ring host reboot`: reboots one host after the other. Each node drains itself during its shutdown, so no cordon can remain.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use clap::{ArgGroup, Args};
+use ring_api::client::Client;
+use ring_config::PLANNED_REBOOT_FILE;
+use ring_types::{Feature, Kind, Span, SubjectKind, counted};
+use tokio::time::{Instant, sleep};
+
+use super::downtime::{Interrupted, interrupted, running_jobs};
+use super::facts::{Facts, Flag};
+use super::fleet::{Connected, Fleet, Roles};
+use super::health::{Baseline, deployments, ready_counts, sound_fleet};
+use super::plan::{Plan, PlanArgs};
+use super::records::Records;
+use super::remote::{Host, Run, UNCHANGED, all_or_none, for_each};
+use super::ssh::{Access, Ssh, SshArgs};
+use crate::commands::poll::poll;
+use crate::completion::{NamesOf, names};
+use crate::context::Context;
+use crate::error::CliError;
+use crate::output::{Reply, print_note};
+use crate::time::{format_duration, now};
+
+/// Marks the hosts that `--all` has not reached. The boot deletes it.
+const PENDING_FILE: &str = "/run/ring-reboot-pending";
+/// systemd ends a whole shutdown after 30 minutes.
+const LONGEST_MOVE: Span = Span::seconds(20 * 60);
+const PAUSE: Duration = Duration::from_millis(500);
+
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("selection").required(true).args(["hosts", "all"]))]
+#[expect(clippy::struct_excessive_bools, reason = "flags of the command line")]
+pub(crate) struct Reboot {
+    /// Names of nodes or control nodes
+    #[arg(value_name = "NAME", add = names(NamesOf::Nodes))]
+    hosts: Vec<String>,
+    /// All hosts; within a day, a repetition continues with those that an interrupted run has not reached
+    #[arg(long)]
+    all: bool,
+    /// Only hosts that need a reboot, such as for a new kernel
+    #[arg(long)]
+    if_required: bool,
+    /// Also interrupt workers that cannot move, such as databases, and the quorum of two control nodes
+    #[arg(long)]
+    allow_downtime: bool,
+    /// Do not wait for the end of running jobs; they fail if they outlast --timeout
+    #[arg(long)]
+    interrupt_jobs: bool,
+    /// Time for each wait: for jobs, for workers that move, for the boot, and until the host works again
+    #[arg(long, value_name = "DURATION", default_value = "10m")]
+    timeout: Span,
+    #[command(flatten)]
+    plan: PlanArgs,
+    #[command(flatten)]
+    ssh: SshArgs,
+}
+
+pub(super) async fn run(context: &Context, args: &Reboot) -> Result<Reply, CliError> {
+    let (client, records) = (context.client()?, Records::of(context, &context.target()?.context));
+    let (run, fleet) = (Run::new(Access::new(&args.ssh)?, "reboot"), sound_fleet(&client).await?);
+    let selected = fleet.select(&records, &args.hosts)?;
+    let mut connected = fleet.open(&run, &records, &selected).await?;
+    let mut plan = Plan::default();
+    let due = make_plan(&mut plan, (&client, &fleet, &connected), &selected, args).await?;
+    let steps = async {
+        for roles in due.iter().filter(|_| args.all) {
+            connected.get(roles)?.ssh.run("cannot prepare the reboot", &format!("touch {PENDING_FILE}")).await?;
+        }
+        // An interrupted run has not seen the result of its last host.
+        for roles in selected.iter().filter(|one| !due.is_empty() && !due.iter().any(|other| other.name == one.name)) {
+            Baseline::wait_for_starts(&client, roles, args.timeout).await?;
+        }
+        let mut warnings = Vec::new();
+        for roles in &due {
+            warnings.extend(Step { client: &client, run: &run, args, roles }.reboot(&fleet, &mut connected).await?);
+        }
+        let reply = Reply::line(format!("{} rebooted", counted(due.len(), "host"))).warn(warnings);
+        let has_moved = !due.is_empty() && fleet.nodes().count() > 1;
+        Ok(if has_moved {
+            reply.note("workers that have moved stay on their new nodes; to spread them: ring node rebalance")
+        } else {
+            reply
+        })
+    };
+    plan.run(&args.plan, steps).await
+}
+
+/// Returns the hosts that need their reboot.
+async fn make_plan<'a>(
+    plan: &mut Plan,
+    (client, fleet, connected): (&Client, &Fleet, &Connected),
+    selected: &[&'a Roles],
+    args: &Reboot,
+) -> Result<Vec<&'a Roles>, CliError> {
+    let continues = args.all && connected.0.values().any(|host| host.facts.has(Flag::RebootPending));
+    let (mut due, mut checks) = (Vec::new(), Vec::new());
+    for roles in selected {
+        let host = connected.get(roles)?;
+        if continues && !host.facts.has(Flag::RebootPending) {
+            plan.keep(&roles.name, "is skipped, because this continues an interrupted run");
+        } else if args.if_required && !host.facts.has(Flag::RebootRequired) {
+            plan.keep(&roles.name, "needs no reboot");
+        } else {
+            checks.push(check_program(fleet, roles, host));
+            due.push(*roles);
+        }
+    }
+    for (roles, stopped) in due.iter().zip(for_each(&due, async |roles| check_downtime(client, roles, args).await).await) {
+        let names: Vec<_> = stopped.iter().flatten().map(|(name, reason)| format!("{name} ({reason})")).collect();
+        let stops = if names.is_empty() { String::new() } else { format!("; this interrupts {}", names.join(", ")) };
+        plan.change(&roles.name, format!("{}reboot{stops}", if roles.node.is_some() { "move its workers, and " } else { "" }));
+        checks.push(stopped.map(drop));
+    }
+    all_or_none(checks, UNCHANGED)?;
+    plan.warnings.extend(fleet.check_quorum(&due, args.allow_downtime)?);
+    let ingress: Vec<_> =
+        due.iter().filter(|one| one.node.as_ref().is_some_and(|node| node.ingress)).map(|one| one.name.as_str()).collect();
+    let rest = if fleet.nodes().filter(|node| node.ingress).count() > 1 {
+        "clients need the address of another one"
+    } else {
+        "no route answers"
+    };
+    plan.warnings.extend(
+        (!ingress.is_empty()).then(|| {
+            format!("DNS still leads to an ingress node while it reboots ({}), so {rest} meanwhile", ingress.join(", "))
+        }),
+    );
+    Ok(due)
+}
+
+/// An older agent neither drains its node nor stops its databases cleanly.
+fn check_program(fleet: &Fleet, roles: &Roles, host: &Host) -> Result<(), CliError> {
+    let is_current = host.facts.has(Flag::CurrentProgram) && fleet.status.level >= Feature::ShutdownDrain.version().0;
+    let problem = "its service cannot move workers before a reboot";
+    (is_current || roles.is_down()).then_some(()).ok_or_else(|| host.error(problem, "run first: ring host upgrade"))
+}
+
+async fn check_downtime(client: &Client, roles: &Roles, args: &Reboot) -> Result<Interrupted, CliError> {
+    let Some(node) = &roles.node else { return Ok(Interrupted::new()) };
+    let stopped = interrupted(client, node).await?;
+    if stopped.is_empty() || args.allow_downtime {
+        return Ok(stopped);
+    }
+    Err(CliError::Failed {
+        message: format!("{}: the reboot would interrupt {}", roles.name, counted(stopped.len(), "worker")),
+        details: stopped.iter().map(|(name, reason)| format!("{name}: {reason}")).collect(),
+        hint: Some("accept this with --allow-downtime".to_owned()),
+    })
+}
+
+struct Step<'a> {
+    client: &'a Client,
+    run: &'a Run,
+    args: &'a Reboot,
+    roles: &'a Roles,
+}
+
+impl Step<'_> {
+    /// Returns a warning for each worker that was down although the plan did not say so.
+    async fn reboot(&self, fleet: &Fleet, connected: &mut Connected) -> Result<Vec<String>, CliError> {
+        let Self { client, roles, args, .. } = *self;
+        self.wait_for_jobs().await?;
+        sound_fleet(client).await?;
+        let (stopped, baseline) = (check_downtime(client, roles, args).await?, Baseline::take(client, roles).await?);
+        connected.check_locks()?;
+        let (silenced, start) = (self.silence(&stopped).await, Instant::now());
+        let down = RefCell::new(BTreeSet::new());
+        let steps = async {
+            let mut host = self.restart(connected).await?;
+            baseline.wait(client, roles, args.timeout).await?;
+            host.facts = Facts::read(&host.ssh).await?;
+            fleet.check_identity(&host, roles)?;
+            host.say(&format!("works again after {}", format_duration(Span(start.elapsed().as_millis() as u64))));
+            connected.0.insert(roles.name.clone(), host);
+            Ok(())
+        };
+        let result: Result<(), CliError> = tokio::select! {
+            result = steps => result,
+            () = self.watch(&baseline, &down) => Ok(()),
+        };
+        // After a failure, the alerts are news.
+        for target in silenced {
+            let _ = client.put_silence(&target, Span::ZERO).await;
+        }
+        result?;
+        let unplanned = down.into_inner().into_iter().filter(|name| !stopped.contains_key(name));
+        Ok(unplanned
+            .map(|name| format!("{name} had no ready instance during the reboot of {}; see: ring events {name}", roles.name))
+            .collect())
+    }
+
+    async fn wait_for_jobs(&self) -> Result<(), CliError> {
+        let Some(node) = self.roles.node.as_ref().filter(|_| !self.args.interrupt_jobs && !self.roles.is_down()) else {
+            return Ok(());
+        };
+        let mut left = running_jobs(self.client, node).await?.join(", ");
+        if !left.is_empty() {
+            print_note(&format!("{}: waiting for the end of {left}", node.name));
+        }
+        let ended = poll(
+            Some(self.args.timeout),
+            async || running_jobs(self.client, node).await,
+            |jobs, display| {
+                left = jobs.join(", ");
+                display.add_row(format!("{}  {left}", node.name));
+                Ok(jobs.is_empty().then_some(()))
+            },
+        );
+        let hint = "run the same command again later, or with a longer --timeout, or with --interrupt-jobs";
+        ended
+            .await?
+            .ok_or_else(|| CliError::failed(format!("{} was not rebooted, because it still runs {left}", node.name), hint))
+    }
+
+    /// Returns the new silences. Those of the user stay, and a token without the scope only gets the alerts.
+    async fn silence(&self, stopped: &Interrupted) -> Vec<String> {
+        let own = [
+            self.roles.node.as_ref().map(|node| format!("{}/{}", SubjectKind::Node, node.name)),
+            self.roles.member.as_ref().map(|member| format!("{}/{}", SubjectKind::ControlNode, member.name)),
+        ];
+        let workers = stopped.keys().map(|name| format!("{}/{name}", SubjectKind::Deployment));
+        let (existing, mut created) = (self.client.silences().await.unwrap_or_default(), Vec::new());
+        for target in own.into_iter().flatten().chain(workers) {
+            let is_silent = existing.iter().any(|one| one.target == target && one.until > now());
+            if !is_silent && self.client.put_silence(&target, self.args.timeout).await.is_ok() {
+                created.push(target);
+            }
+        }
+        created
+    }
+
+    /// Returns the host in its next boot.
+    async fn restart(&self, connected: &mut Connected) -> Result<Host, CliError> {
+        let (host, moves) = (connected.get(self.roles)?, self.args.timeout.min(LONGEST_MOVE));
+        let (destination, boot) = (host.destination().to_owned(), host.facts.boot.clone());
+        host.say("rebooting");
+        // The shutdown can end the connection before the answer, so a unit requests it.
+        let script =
+            format!("echo {moves} >{PLANNED_REBOOT_FILE}; systemd-run --quiet --collect sh -c 'sleep 1; systemctl reboot'");
+        host.ssh.run("cannot start the reboot", &script).await?;
+        connected.0.remove(&self.roles.name);
+        let (deadline, mut details) = (Instant::now() + moves.duration() + self.args.timeout.duration(), Vec::new());
+        while Instant::now() < deadline {
+            sleep(PAUSE).await;
+            let attempt = async {
+                let ssh = Ssh::connect(&self.run.access, &destination).await?;
+                if Facts::read(&ssh).await?.boot == boot { Ok(None) } else { self.run.lock(ssh).await.map(Some) }
+            };
+            match attempt.await {
+                Ok(Some(host)) => return Ok(host),
+                Ok(None) => details = vec!["it still runs its previous boot".to_owned()],
+                Err(error) => details = error.details(),
+            }
+        }
+        let hint = Some("look at its console; when it is back, the same command continues".to_owned());
+        Err(CliError::Failed {
+            message: format!("{destination} has not returned, so no further host was rebooted"),
+            details,
+            hint,
+        })
+    }
+
+    /// Collects the workers without a ready instance. Never returns.
+    async fn watch(&self, baseline: &Baseline, down: &RefCell<BTreeSet<String>>) {
+        loop {
+            sleep(PAUSE * 2).await;
+            let counts = ready_counts(&deployments(self.client, Kind::Worker, None).await.unwrap_or_default());
+            let is_down = |name: &&String| counts.get(*name).is_some_and(|(ready, desired)| *ready == 0 && *desired > 0);
+            down.borrow_mut().extend(baseline.workers.keys().filter(is_down).cloned());
+        }
+    }
+}
