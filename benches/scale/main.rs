@@ -13,7 +13,8 @@ use ring_benches::machine::Machine;
 use ring_benches::table::Table;
 use ring_benches::year::{self, YearOptions};
 use ring_benches::{
-    etcd::Etcd, failover, history, images, ingress, jobs, logins, memory, network, out, search, services, start, swarm, volumes,
+    etcd::Etcd, failover, history, images, ingress, jobs, logins, memory, network, out, search, services, setup, start, swarm,
+    volumes,
 };
 use tokio::runtime::Runtime;
 
@@ -59,6 +60,8 @@ enum Figure {
     History,
     /// Time of `ring status` with 1,000 and with 10,000 workers
     Status,
+    /// Time from three empty servers to an answer over HTTPS (needs root and Pebble)
+    Setup,
     /// Backup, restore and move of a volume, compared with restic and rsync (needs root)
     Volumes,
     /// Deployment of a changed image, compared with `docker push` and `docker pull` (needs root and docker-registry)
@@ -227,6 +230,7 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
         Figure::Volumes => volumes::measure(arguments.volume_mib, arguments.volume_files, arguments.rounds)?,
         Figure::Images => images::measure(arguments.image_mb, arguments.rounds)?.into_iter().collect(),
         Figure::History => history::measure(arguments.rounds)?.into_iter().collect(),
+        Figure::Setup => setup::measure()?.into_iter().collect(),
         Figure::Status => vec![fleet::status::measure(runtime)?],
         Figure::Search => search::measure(arguments.megabytes, arguments.rounds)?.into_iter().collect(),
     })

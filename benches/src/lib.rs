@@ -23,6 +23,7 @@ pub mod out;
 pub mod ring;
 pub mod search;
 pub mod services;
+pub mod setup;
 pub mod start;
 pub mod stats;
 pub mod swarm;

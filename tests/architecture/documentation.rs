@@ -77,7 +77,7 @@ fn only_the_upgrade_guide_describes_older_releases() {
     for page in pages.iter().filter(|page| !page.ends_with("upgrade.md")) {
         let text = std::fs::read_to_string(page).unwrap().to_lowercase().replace('\n', " ");
         for phrase in ["cluster version", "older release", "earlier release"] {
-            assert!(!text.contains(phrase), "{}: move the note with '{phrase}' to upgrade.md", page.display());
+            assert!(!text.contains(phrase), "{}: move the note with '{phrase}' to reference/versions.md", page.display());
         }
     }
 }

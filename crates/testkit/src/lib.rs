@@ -7,6 +7,8 @@
 //! * [`model`]: a sequential model of the deployment API, to check concurrent requests.
 //! * [`network`]: a lab cluster with the cluster network.
 //! * [`ingress`], [`authority`]: ingress nodes in such a cluster, and certificates for them.
+//! * [`pebble`]: an ACME service with its name server.
+//! * [`operator`]: the command line with SSH access to servers.
 //! * [`issuer`]: an issuer of ID tokens, with the token endpoint of a CI runner.
 //! * [`traffic`]: requests from many client addresses, with the version that has answered each one.
 //! * [`postgres`]: a database image, and a client that records each acknowledged transaction.
@@ -33,6 +35,8 @@ pub mod linear;
 pub mod model;
 pub mod network;
 pub mod node;
+pub mod operator;
+pub mod pebble;
 pub mod place;
 pub mod ports;
 pub mod postgres;

@@ -36,3 +36,12 @@ pub fn serve(lab: &Lab, workstation: &Workstation) -> Result<Vec<Process>> {
     workstation.shell(&folder, &push)?.ok().context("cannot create the public images")?;
     Ok(servers)
 }
+
+/// Starts a server in the network of a whole server, after [`serve`].
+pub fn serve_on(server: &lab::Server, workstation: &Workstation) -> Result<Process> {
+    let (folder, place) = (workstation.folder("registry")?, server.place()?);
+    let mut command = place.command("docker-registry");
+    command.arg("serve").arg(folder.join("config.yml"));
+    let process = Process::spawn("registry", command, &folder.join(format!("{}.log", server.name())))?;
+    wait_status(&Request::get(format!("http://{REGISTRY}/v2/")).from(&place), 200).map(|_| process)
+}

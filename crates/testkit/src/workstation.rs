@@ -24,9 +24,14 @@ pub struct Workstation {
 impl Workstation {
     /// Uses the login of the administrator of `cluster`.
     pub fn new(lab: &Lab, cluster: &Cluster) -> Result<Self> {
+        Self::with(lab, cluster.cli())
+    }
+
+    /// Uses the configuration of `ring`.
+    pub fn with(lab: &Lab, ring: &RingCli) -> Result<Self> {
         let (host, binary) = (lab.host(HOST).clone(), cli::binary()?);
         let path = format!("{}:{}", binary.parent().context("ring is in no folder")?.display(), crate::lab::docker_path());
-        let ring = (cluster.cli().clone().at(host.place()).deadline(DEADLINE))
+        let ring = (ring.clone().at(host.place()).deadline(DEADLINE))
             .env("PATH", path)
             .env("XDG_CACHE_HOME", host.dir().join("cache").display().to_string())
             .env("DOCKER_HOST", lab.docker(HOST).url())

@@ -1,16 +1,16 @@
 //! Follows `docs/how-to/compose.md`: writes its files, runs its commands, and compares the output that it shows.
+//! `ring host add` creates the cluster on empty servers.
 
 use std::fs;
 
 use ring_testkit::Lab;
 use ring_testkit::authority::Authority;
-use ring_testkit::lab::has_programs;
-use ring_testkit::network::{CONTROL, NetworkLab};
+use ring_testkit::lab::{Server, ServerKind, has_programs, server_image};
+use ring_testkit::operator::Operator;
 use ring_testkit::public_images::{self, REGISTRY};
 use ring_testkit::workstation::{self, Workstation};
 
-use super::HOSTS;
-use crate::e2e::ingress::pebble::{self, Pebble};
+use ring_testkit::pebble::{self, Pebble};
 
 const PAGE: &str = include_str!("../../../docs/how-to/compose.md");
 const DOMAIN: &str = "shop.example.test";
@@ -22,26 +22,33 @@ fn the_tutorial_leads_from_a_laptop_to_three_hosts() {
         return;
     }
     let Some(compose) = workstation::compose_or_skip() else { return };
-    let hosts = Lab::builder(name).docker_hosts(HOSTS).docker_hosts([workstation::HOST]).hosts([pebble::HOST]);
-    let Some(mut net) = NetworkLab::start_with(hosts, &[CONTROL], pebble::with_test_resolver).unwrap() else { return };
-    net.join(&HOSTS).unwrap();
-    let laptop = Workstation::new(&net.lab, &net.cluster).unwrap();
-    let _registry = public_images::serve(&net.lab, &laptop).unwrap();
-    let _dns = pebble::start_dns(&net.lab);
-    pebble::point(&net.lab, DOMAIN, &HOSTS);
-    let acme = Pebble::start(&net, &Authority::new(net.lab.dir()).unwrap(), 14000, 90 * 86_400);
+    let Some(image) = server_image(ServerKind::Container) else { return };
+    let Some(lab) = Lab::builder(name).docker_hosts([workstation::HOST]).hosts([pebble::HOST]).start_or_skip() else { return };
+    let servers = lab.start_servers(1..=3, (ServerKind::Container, &image), &[], &[]).unwrap();
+    let operator = Operator::new(&lab, "operator", &servers).unwrap();
+    let laptop = Workstation::with(&lab, &operator.ring).unwrap();
+    let mut processes = public_images::serve(&lab, &laptop).unwrap();
+    processes.push(pebble::start_dns(&lab).unwrap());
+    for server in &servers {
+        processes.push(public_images::serve_on(server, &laptop).unwrap());
+        server.use_name_server(lab.host(pebble::HOST).ip()).unwrap();
+        server.ok("mkdir -p /mnt/nas/backups").unwrap();
+    }
+    pebble::point_to(&lab, DOMAIN, &servers.iter().map(Server::ip).collect::<Vec<_>>()).unwrap();
+    operator.run("host add s1 s2 s3 --new production --yes").unwrap().ok().unwrap();
+    let acme = Pebble::start(&lab, &operator.ring, &Authority::new(lab.dir()).unwrap(), 14000, 90 * 86_400).unwrap();
 
-    let curl = format!("$ curl --cacert {} --resolve {DOMAIN}:443:{}", acme.root.display(), net.lab.host("h2").ip());
+    let curl = format!("$ curl --cacert {} --resolve {DOMAIN}:443:{}", acme.root.display(), servers[1].ip());
     let page = (PAGE.replace("shop.example.com", DOMAIN).replace("$ curl", &curl))
         .replace("$ docker compose", &format!("$ '{}'", compose.display()))
         .replace("image: ", &format!("image: {REGISTRY}/"))
         .replace(" busybox ", &format!(" {REGISTRY}/busybox:1 "))
         .replace("FROM ", &format!("FROM {REGISTRY}/"))
-        .replace("/mnt/nas/backups", laptop.folder("nas").unwrap().to_str().unwrap());
+        .replace("h1 h2 h3", "s1 s2 s3");
     follow(&page, &laptop);
 
-    assert_eq!(acme.orders(), 1);
-    assert_eq!(net.deployment("web").unwrap()["ready_replicas"], 3);
+    assert_eq!(acme.orders().unwrap(), 1);
+    assert_eq!(operator.ring.line("deployment inspect shop/web -o json").unwrap().json().unwrap()["ready_replicas"], 3);
 }
 
 /// A `console` block has commands with their output. Any other block is a file with its name in the first line.

@@ -14,8 +14,8 @@ use ring_testkit::work::IN_TIME;
 use ring_testkit::{Lab, wait};
 use serde_json::json;
 
-use super::pebble::{self, Pebble};
 use super::{SHOP, SHOP_URL, backend, deploy, wait_entry, wait_metric};
+use ring_testkit::pebble::{self, Pebble};
 
 const CONTROLS: [&str; 3] = ["c1", "c2", "c3"];
 const INGRESS: [&str; 3] = ["i1", "i2", "i3"];
@@ -35,8 +35,8 @@ fn three_ingress_nodes_share_certificates_through_failures_and_renewals() {
     net.join(&INGRESS).unwrap();
     net.enable_ingress(&INGRESS).unwrap();
     let authority = Authority::new(net.lab.dir()).unwrap();
-    let _dns = pebble::start_dns(&net.lab);
-    let acme = Pebble::start(&net, &authority, 14000, 90 * 86_400);
+    let _dns = pebble::start_dns(&net.lab).unwrap();
+    let acme = Pebble::start(&net.lab, net.cluster.cli(), &authority, 14000, 90 * 86_400).unwrap();
     a_new_leader_continues_the_order(&net, &acme);
     a_name_that_points_elsewhere_causes_no_order(&net, &acme);
     a_secret_provides_and_replaces_a_certificate(&net, &authority);
@@ -69,7 +69,7 @@ fn wait_served(net: &NetworkLab, host: &str, root: &Path, old: &str) -> Result<S
 }
 
 fn a_new_leader_continues_the_order(net: &NetworkLab, acme: &Pebble) {
-    pebble::point(&net.lab, SHOP, &["i1"]);
+    pebble::point(&net.lab, SHOP, &["i1"]).unwrap();
     // Pebble cannot complete its connection for the validation until the leader is dead.
     net.lab.cut_one_way(pebble::HOST, "i1").unwrap();
     net.cluster.apply_one(backend(net, "shop", "process", &["i1"], json!([{ "host": SHOP, "port": 8080 }]))).unwrap();
@@ -81,7 +81,7 @@ fn a_new_leader_continues_the_order(net: &NetworkLab, acme: &Pebble) {
     net.lab.heal().unwrap();
 
     wait_served(net, SHOP, &acme.root, "").unwrap();
-    assert_eq!(acme.orders(), 1);
+    assert_eq!(acme.orders().unwrap(), 1);
     let answers = INGRESS.map(|node| {
         assert_eq!(wait_status(&net.request(node, SHOP_URL).authority(&acme.root), 200).unwrap().json().unwrap()["name"], "shop");
         assert_eq!(net.request(node, &format!("http://{SHOP}/")).send().unwrap().headers["location"], SHOP_URL);
@@ -104,14 +104,14 @@ fn a_name_that_points_elsewhere_causes_no_order(net: &NetworkLab, acme: &Pebble)
     assert!(list.contains(ELSEWHERE) && list.contains(&address), "{list}");
     wait_metric(net, "ring_certificate_failed", &[ELSEWHERE]);
     net.cluster.cli().ok(["certificate", "renew", ELSEWHERE]).unwrap();
-    wait::holds(Duration::from_secs(5), "no further order", || acme.orders() == 1).unwrap();
+    wait::holds(Duration::from_secs(5), "no further order", || acme.orders().unwrap() == 1).unwrap();
     assert_eq!(failure()["error"], first["error"]);
 
     // The leader must notice the new record without a command.
-    pebble::point(&net.lab, ELSEWHERE, &["i2"]);
+    pebble::point(&net.lab, ELSEWHERE, &["i2"]).unwrap();
     wait_served(net, ELSEWHERE, &acme.root, "").unwrap();
     wait_entry(net, "/certificates", ELSEWHERE, |one| one["status"] == "valid" && one["error"].is_null()).unwrap();
-    assert_eq!(acme.orders(), 2);
+    assert_eq!(acme.orders().unwrap(), 2);
 }
 
 fn a_secret_provides_and_replaces_a_certificate(net: &NetworkLab, authority: &Authority) {
@@ -139,17 +139,17 @@ fn certificates_and_the_account_survive_a_key_rotation(net: &NetworkLab, acme: &
     cli.ok(["ingress", "enable", "i3"]).unwrap();
     assert_eq!(wait_served(net, SHOP, &acme.root, "").unwrap(), before);
 
-    pebble::point(&net.lab, SHOP, &["i3"]);
+    pebble::point(&net.lab, SHOP, &["i3"]).unwrap();
     cli.ok(["certificate", "renew", SHOP]).unwrap();
     wait_served(net, SHOP, &acme.root, &before).unwrap();
-    assert_eq!(acme.orders(), 3);
+    assert_eq!(acme.orders().unwrap(), 3);
     assert_eq!(acme.process.log().unwrap().matches("accounts in memory").count(), 1, "the cluster must keep its account");
 }
 
 fn a_certificate_is_renewed_automatically(net: &NetworkLab, authority: &Authority) {
     const BRIEF: &str = "brief.example.test";
-    let acme = Pebble::start(net, authority, 15000, 30);
-    pebble::point(&net.lab, BRIEF, &INGRESS);
+    let acme = Pebble::start(&net.lab, net.cluster.cli(), authority, 15000, 30).unwrap();
+    pebble::point(&net.lab, BRIEF, &INGRESS).unwrap();
     net.cluster.apply_one(backend(net, "brief", "process", &["i1"], json!([{ "host": BRIEF, "port": 8080 }]))).unwrap();
     let first = wait_served(net, BRIEF, &acme.root, "").unwrap();
     let entry = wait_entry(net, "/certificates", BRIEF, |one| one["status"] == "valid").unwrap();

@@ -14,9 +14,9 @@ use ring_testkit::{Lab, wait};
 use serde_json::{Value, json};
 
 use super::certificates::served_by;
-use super::pebble::{self, Pebble};
 use super::zone_servers::{ALIAS_TARGET, ALIASED, COPIED, PRIMARY, SECONDARY, SECRET, SINGLE, ZoneServers};
 use super::{backend, wait_entry};
+use ring_testkit::pebble::{self, Pebble};
 
 const CONTROLS: [&str; 3] = ["c1", "c2", "c3"];
 const EDGE: &str = "i1";
@@ -41,7 +41,7 @@ fn a_hook_gets_wildcard_and_private_certificates_through_failures() {
     net.join(&[EDGE]).unwrap();
     net.enable_ingress(&[EDGE]).unwrap();
     let servers = ZoneServers::start(&net.lab);
-    let acme = Pebble::start(&net, &Authority::new(net.lab.dir()).unwrap(), 14000, 90 * 86_400);
+    let acme = Pebble::start(&net.lab, net.cluster.cli(), &Authority::new(net.lab.dir()).unwrap(), 14000, 90 * 86_400).unwrap();
     let test = Test { net: &net, servers, acme };
     test.a_wildcard_and_its_parent_share_a_record();
     test.a_private_host_follows_its_alias();
@@ -139,7 +139,7 @@ impl Test<'_> {
         self.kill_leader("cleanup");
         self.set("hold-cleanup", false);
         self.servers.wait_values(RECORD, 0);
-        assert_eq!(self.acme.orders(), 2);
+        assert_eq!(self.acme.orders().unwrap(), 2);
         assert_eq!(self.wait(WILDCARD, "status", "valid")["names"], json!([WILDCARD]));
         let request = self.net.request(EDGE, "https://any.example.test/").authority(&self.acme.root);
         assert_eq!(wait_status(&request, 200).unwrap().json().unwrap()["name"], "shop");

@@ -12,8 +12,8 @@ use ring_testkit::work::IN_TIME;
 use ring_testkit::{Lab, Process, wait};
 use serde_json::json;
 
-use super::pebble::{self, Pebble};
 use super::{backend, wait_entry};
+use ring_testkit::pebble::{self, Pebble};
 
 const EDGE: &str = "i1";
 const FRONT: &str = "front";
@@ -58,15 +58,16 @@ fn orders_renewals_and_client_addresses_pass_a_cdn_and_a_load_balancer() {
     let Some(mut net) = NetworkLab::start_with(hosts, &[CONTROL], pebble::with_test_resolver).unwrap() else { return };
     net.join(&[EDGE]).unwrap();
     net.enable_ingress(&[EDGE]).unwrap();
-    let (authority, _dns) = (Authority::new(net.lab.dir()).unwrap(), pebble::start_dns(&net.lab));
-    let test = Test { acme: Pebble::start(&net, &authority, 14000, 90 * 86_400), net: &net, authority };
+    let (authority, _dns) = (Authority::new(net.lab.dir()).unwrap(), pebble::start_dns(&net.lab).unwrap());
+    let test =
+        Test { acme: Pebble::start(&net.lab, net.cluster.cli(), &authority, 14000, 90 * 86_400).unwrap(), net: &net, authority };
     let cli = net.cluster.cli();
     cli.ok(["ingress", "configure", "--trusted-proxies", &net.lab.host(FRONT).ip().to_string()]).unwrap();
 
     // Nothing listens on the second address yet.
     test.publish("two", &[EDGE, FRONT]);
     test.wait_error("two", &format!("{} (no answer on port 80)", net.lab.host(FRONT).ip()));
-    assert_eq!(test.acme.orders(), 0);
+    assert_eq!(test.acme.orders().unwrap(), 0);
     let balancer = test.start_haproxy(HTTP_BALANCER);
     test.check("two", &test.authority.root());
     balancer.stop(IN_TIME).unwrap();
@@ -115,7 +116,7 @@ impl Test<'_> {
     }
 
     fn publish(&self, name: &str, addresses: &[&str]) {
-        pebble::point(&self.net.lab, &host(name), addresses);
+        pebble::point(&self.net.lab, &host(name), addresses).unwrap();
         let routes = json!([{ "host": host(name), "port": 8080 }]);
         self.net.cluster.apply_one(backend(self.net, name, "process", &[EDGE], routes)).unwrap();
     }

@@ -7,7 +7,6 @@ mod certificates;
 mod dns_zones;
 mod front_proxies;
 mod load;
-pub(crate) mod pebble;
 mod route_changes;
 mod routing;
 mod zone_servers;

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use ring_testkit::work::IN_TIME;
 use ring_testkit::{Lab, Process, wait};
 
-use super::pebble;
+use ring_testkit::pebble;
 
 pub(super) const PRIMARY: &str = pebble::HOST;
 pub(super) const SECONDARY: &str = "ns2";

@@ -1,6 +1,8 @@
 //! Whole servers with systemd, on which the real script installs the real package.
 
 mod disks;
+mod host_changes;
+mod host_setup;
 mod machine;
 mod reboots;
 mod service;
@@ -8,11 +10,11 @@ mod upgrade;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::thread;
 use std::time::Duration;
 
 use ring_testkit::command::run_within;
 use ring_testkit::lab::{SERVER_TIME, Server, ServerKind, server_image};
+use ring_testkit::operator::Operator;
 use ring_testkit::traffic::{Target, Traffic};
 use ring_testkit::work::{self, NAMESPACE, Runtime};
 use ring_testkit::{Lab, cli, eventually, postgres};
@@ -26,7 +28,7 @@ const SOON: Duration = Duration::from_mins(3);
 /// Servers with the release in `/root`, and the test images in Docker. They end before their lab.
 struct Servers {
     all: Vec<Server>,
-    _lab: Lab,
+    lab: Lab,
 }
 
 fn script(name: &str, arguments: &[&Path]) -> PathBuf {
@@ -42,26 +44,63 @@ impl Servers {
         let program = cli::binary().unwrap();
         let cache = script("lib/test-release", &[Some(program.as_path()), earlier].into_iter().flatten().collect::<Vec<_>>());
         let lab = Lab::builder(name).start_or_skip()?;
-        let images = lab.dir().join("images");
-        std::fs::create_dir(&images).unwrap();
-        let archives = [script("test-image", &[Path::new("--archive")]), postgres::image_archive().unwrap().into()];
-        for (number, archive) in archives.iter().enumerate() {
-            std::os::unix::fs::symlink(archive, images.join(number.to_string())).unwrap();
-        }
         let files: Vec<PathBuf> =
-            [images, cache.join("release")].into_iter().chain(earlier.map(|_| cache.join("previous.deb"))).collect();
+            [cache.join("release")].into_iter().chain(earlier.map(|_| cache.join("previous.deb"))).collect();
         let files: Vec<&Path> = files.iter().map(PathBuf::as_path).collect();
-        let start = |number| {
-            let server = lab.start_server(number, kind, &image, &files).unwrap();
-            server.ok("for archive in images/*; do docker load --quiet --input $archive || exit; done").unwrap();
-            server
-        };
-        let all = thread::scope(|scope| {
-            let starting: Vec<_> = (1..=count).map(|number| scope.spawn(move || start(number))).collect();
-            starting.into_iter().map(|one| one.join().unwrap()).collect()
-        });
-        Some(Self { all, _lab: lab })
+        Some(Self { all: lab.start_servers(1..=count, (kind, &image), &image_archives(), &files).unwrap(), lab })
     }
+
+    /// Containers without any file of ring.
+    fn empty(name: &str, count: u8, archives: &[PathBuf]) -> Option<Self> {
+        let image = server_image(ServerKind::Container)?;
+        let lab = Lab::builder(name).start_or_skip()?;
+        Some(Self { all: lab.start_servers(1..=count, (ServerKind::Container, &image), archives, &[]).unwrap(), lab })
+    }
+}
+
+fn image_archives() -> [PathBuf; 2] {
+    [script("test-image", &[Path::new("--archive")]), postgres::image_archive().unwrap().into()]
+}
+
+/// Signs a release in the folder `name` of the operator. Its program is this file with the name at its end, so its bytes differ.
+fn sign_release(operator: &Operator, name: &str, program: &Path) {
+    const PACK: &str = r#"mkdir -p "$1" "$1.files/ring-$3/bin"; { cat "$2"; printf %s "$1"; } >"$1.files/ring-$3/bin/ring"
+        tar -C "$1.files" -c . --transform 's|^\./||' | gzip -1 >"$1/ring-$3-linux-$(uname -m).tar.gz"; rm -r "$1.files"
+        [ -e key.pem ] || openssl genpkey -algorithm ed25519 -out key.pem"#;
+    let mut pack = Command::new("sh");
+    pack.args(["-ec", PACK, "sh", name]).arg(program).arg(env!("CARGO_PKG_VERSION")).current_dir(operator.dir());
+    run_within(pack, SERVER_TIME).unwrap().ok().unwrap();
+    let (key, folder) = (operator.dir().join("key.pem"), operator.dir().join(name));
+    script(
+        "release",
+        &[Path::new("--sign"), Path::new("--url"), Path::new("file:///release"), Path::new("--key"), &key, &folder],
+    );
+}
+
+/// The output of a command that has to succeed.
+fn succeeds(operator: &Operator, line: &str) -> String {
+    let outcome = operator.run(line).unwrap();
+    assert!(outcome.success(), "{outcome:?}");
+    outcome.stdout + &outcome.stderr
+}
+
+/// Runs a command that has to fail with this text.
+fn fails(operator: &Operator, line: &str, text: &str) {
+    let outcome = operator.run(line).unwrap();
+    assert!(!outcome.success() && outcome.stderr.contains(text), "{text:?} is missing in {outcome:?}");
+}
+
+fn ask(operator: &Operator, line: &str) -> Value {
+    operator.ring.line(&format!("{line} -o json")).unwrap().json().unwrap()
+}
+
+fn on_each(servers: &[Server], script: &str) -> Vec<String> {
+    servers.iter().map(|server| server.ok(script).unwrap()).collect()
+}
+
+/// Changes with each restart of a service.
+fn service_pids(servers: &[Server]) -> Vec<String> {
+    on_each(servers, "systemctl show --value -p MainPID ring-server ring-agent")
 }
 
 fn install(server: &Server) {
@@ -159,19 +198,23 @@ fn database_client(node: &Server) -> postgres::Client {
     client
 }
 
-/// Deploys a web server with a route, and makes all servers ingress nodes.
-fn deploy_shop(servers: &[Server]) {
+fn shop(replicas: usize) -> Value {
     let mut web =
         work::worker("web", Runtime::Docker, "echo ok >/tmp/index.html; trap 'exit 0' TERM; httpd -f -p 8080 -h /tmp & wait");
-    web["replicas"] = servers.len().into();
+    web["replicas"] = replicas.into();
     web["routes"] = json!([{ "host": SHOP, "port": 8080, "tls": false }]);
     web["health_checks"] = json!([{
         "type": "tcp", "port": 8080, "interval": "500ms", "timeout": "5s", "on_failure": "alert", "readiness": true, "min_healthy_time": "0s",
     }]);
+    web
+}
+
+/// Deploys a web server with a route, and makes all servers ingress nodes.
+fn deploy_shop(servers: &[Server]) {
     let names: Vec<_> = servers.iter().map(Server::name).collect();
     let configure = "ring ingress configure --acme-directory https://127.0.0.1:9/dir";
     servers[0].ok(&format!("{configure} && ring ingress enable {}", names.join(" "))).unwrap();
-    apply(&servers[0], [web]);
+    apply(&servers[0], [shop(servers.len())]);
     wait_shop(&servers[0]);
 }
 

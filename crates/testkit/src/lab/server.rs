@@ -58,8 +58,32 @@ pub fn server_image(kind: ServerKind) -> Option<PathBuf> {
 }
 
 impl Lab {
+    /// Starts the servers with these numbers at the same time. Docker gets the images in the archives.
+    pub fn start_servers(
+        &self,
+        numbers: std::ops::RangeInclusive<u8>,
+        (kind, image): (ServerKind, &Path),
+        archives: &[PathBuf],
+        files: &[&Path],
+    ) -> Result<Vec<Server>> {
+        let images = self.dir().join(format!("for-{}/images", numbers.start()));
+        fs::create_dir_all(&images)?;
+        for (number, archive) in archives.iter().enumerate() {
+            std::os::unix::fs::symlink(archive, images.join(number.to_string()))?;
+        }
+        let files = [files, &[&images]].concat();
+        let start = |number| {
+            let server = self.start_server(number, kind, image, &files)?;
+            server.ok("find images -type f | xargs -r -n 1 docker load --quiet --input").map(|_| server)
+        };
+        std::thread::scope(|scope| {
+            let starting: Vec<_> = numbers.map(|number| scope.spawn(move || start(number))).collect();
+            starting.into_iter().map(|one| one.join().map_err(|_| anyhow!("the start of a server has panicked"))?).collect()
+        })
+    }
+
     /// Creates and boots a server. `number` distinguishes the servers of a lab, and `files` are copied to `/root`.
-    pub fn start_server(&self, number: u8, kind: ServerKind, image: &Path, files: &[&Path]) -> Result<Server> {
+    fn start_server(&self, number: u8, kind: ServerKind, image: &Path, files: &[&Path]) -> Result<Server> {
         let (name, ip) = (format!("s{number}"), self.slot.ip(FIRST_ADDRESS + number));
         let (dir, cgroup) = (self.dir().join(&name), format!("{}/{name}", self.slot.cgroup()));
         fs::create_dir_all(&dir)?;
@@ -91,6 +115,16 @@ impl Server {
 
     pub fn ip(&self) -> Ipv4Addr {
         self.ip
+    }
+
+    /// The private key with which root logs in.
+    pub fn key_file(&self) -> PathBuf {
+        self.dir.join("key")
+    }
+
+    /// Lets the server resolve names with the name server at this address.
+    pub fn use_name_server(&self, address: Ipv4Addr) -> Result<()> {
+        self.ok(&format!("echo DNS={address} >>/etc/systemd/resolved.conf && systemctl restart systemd-resolved")).map(drop)
     }
 
     fn script(&self, action: &str) -> Command {
@@ -145,7 +179,7 @@ impl Server {
         let options = "IdentitiesOnly=yes IdentityAgent=none BatchMode=yes LogLevel=error StrictHostKeyChecking=no \
                        UserKnownHostsFile=/dev/null ConnectTimeout=60 ServerAliveInterval=10 ServerAliveCountMax=12";
         let mut ssh = command("ssh", ["-n", "-F", "/dev/null", "-i"]);
-        ssh.arg(self.dir.join("key")).args(options.split(' ').flat_map(|option| ["-o", option])).arg(format!("root@{}", self.ip));
+        ssh.arg(self.key_file()).args(options.split(' ').flat_map(|option| ["-o", option])).arg(format!("root@{}", self.ip));
         ssh.arg(script);
         run_within(ssh, SERVER_TIME)
     }

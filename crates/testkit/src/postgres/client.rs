@@ -81,6 +81,10 @@ impl Client {
         })
     }
 
+    pub fn acknowledged_count(&self) -> usize {
+        self.0.acknowledged().len()
+    }
+
     /// Waits until the database has acknowledged another transaction.
     pub fn wait_progress(&self) -> Result<()> {
         let before = self.0.acknowledged().len();

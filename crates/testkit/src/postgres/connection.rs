@@ -24,7 +24,9 @@ impl Connection {
 
     /// Connects to the first address with a server.
     pub(super) fn to_any(addresses: &[SocketAddr]) -> Result<Self> {
-        Self::open(TcpStream::connect(addresses)?)
+        // A host without power refuses nothing.
+        let stream = addresses.iter().find_map(|address| TcpStream::connect_timeout(address, Duration::from_secs(1)).ok());
+        Self::open(stream.ok_or_else(|| anyhow::anyhow!("no server at {addresses:?}"))?)
     }
 
     /// Runs `sql` as one transaction, and returns the rows of its only column after the commit.

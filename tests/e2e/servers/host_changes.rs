@@ -1,0 +1,139 @@
+//! Reboots, the removal of a host, and the loss of all hosts, in a cluster with an application and its database.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+
+use ring_testkit::command::{command, run};
+use ring_testkit::lab::{Server, ServerKind, server_image};
+use ring_testkit::operator::Operator;
+use ring_testkit::s3::{self, S3Server};
+use ring_testkit::work::{self, Runtime};
+use ring_testkit::{eventually, postgres, report};
+use serde_json::{Value, json};
+
+use super::{SHOP, SOON, Servers, ask, database, fails, image_archives, on_each, polite_job, shop, succeeds};
+
+const BOOT_ID: &str = "cat /proc/sys/kernel/random/boot_id";
+
+fn apply(operator: &Operator, deployments: impl IntoIterator<Item = Value>, wait: &str) {
+    fs::write(operator.dir().join("ring.json"), work::manifest(deployments).to_string()).unwrap();
+    succeeds(operator, &format!("apply -f ring.json {wait}"));
+}
+
+/// As with a name that has several addresses, curl takes the next one only if it cannot connect.
+fn request(servers: &[Server]) -> anyhow::Result<String> {
+    let addresses: Vec<_> = servers.iter().map(|server| server.ip().to_string()).collect();
+    let (resolve, url) = (format!("{SHOP}:80:{}", addresses.join(",")), format!("http://{SHOP}/"));
+    run(command("curl", ["-fsS", "--noproxy", "*", "--connect-timeout", "6", "--max-time", "15", "--resolve", &resolve, &url]))?
+        .ok()
+}
+
+fn without_failed_request(servers: &[Server], action: impl FnOnce() + Send) {
+    eventually(SOON, "the shop", || request(servers).map(Some)).unwrap();
+    let has_ended = AtomicBool::new(false);
+    let results: Vec<_> = thread::scope(|scope| {
+        let requests = scope
+            .spawn(|| std::iter::repeat_with(|| request(servers)).take_while(|_| !has_ended.load(Ordering::Relaxed)).collect());
+        let done = scope.spawn(action).join();
+        has_ended.store(true, Ordering::Relaxed);
+        done.map(|()| requests.join().unwrap()).unwrap()
+    });
+    let failed: Vec<_> = results.iter().filter_map(|result| result.as_ref().err()).collect();
+    assert!(failed.is_empty() && results.len() > 20, "{} of {} requests failed: {failed:?}", failed.len(), results.len());
+    report::line(&format!("0 of {} requests failed", results.len()));
+}
+
+fn reboot(operator: &Operator, all: &[Server]) {
+    let boots = on_each(all, BOOT_ID);
+    fails(operator, "host reboot --all --yes", "test/db: its data is there");
+    apply(operator, [work::on(polite_job("migrate", Runtime::Docker), "s3")], "--detach");
+    eventually(SOON, "the job", || Ok((ask(operator, "deployment inspect test/migrate")["status"] == "running").then_some(())))
+        .unwrap();
+    fails(operator, "host reboot s3 --yes --timeout 2s", "s3 was not rebooted, because it still runs test/migrate");
+    succeeds(operator, "stop test/migrate");
+    assert!(succeeds(operator, "host reboot --all --if-required").contains("0 hosts rebooted"));
+    assert_eq!(on_each(all, BOOT_ID), boots);
+
+    let line = "host reboot --all --allow-downtime --yes";
+    without_failed_request(all, || {
+        operator.start_until(line, "s3: rebooting").unwrap().kill9().unwrap();
+        let second = all[1].ok(BOOT_ID).unwrap();
+        // The command refuses while a host is on its way.
+        let output =
+            eventually(SOON, "the rest", || operator.ring.line(line).and_then(|done| done.clone().ok().map(|_| Some(done))))
+                .unwrap();
+        assert!(output.stdout.contains("continues an interrupted run") && !output.stderr.contains("no ready instance"));
+        assert_eq!(all[1].ok(BOOT_ID).unwrap(), second);
+    });
+    assert!(on_each(all, BOOT_ID).iter().all(|boot| !boots.contains(boot)));
+    let nodes = ask(operator, "node list");
+    assert!(nodes.as_array().unwrap().iter().all(|node| node["schedulable"] == true && node["drain"].is_null()), "{nodes}");
+}
+
+#[test]
+fn an_application_survives_reboots_a_removal_and_the_loss_of_all_servers() {
+    let Some(Servers { all, lab }) =
+        &postgres::is_installed().then(|| Servers::empty("host-changes", 3, &image_archives())).flatten()
+    else {
+        return;
+    };
+    let Some(bucket) = S3Server::start_or_skip(lab.own_ip()).unwrap() else { return };
+    let mut operator = Operator::new(lab, "operator", all).unwrap();
+    operator.ring = s3::with_credentials(&operator.ring);
+    succeeds(&operator, "host add s1 s2 s3 --new production --ingress --yes");
+    let mut db = database(&all[1]);
+    apply(&operator, [shop(2), db.clone()], "--wait");
+    fails(&operator, "host remove s2 --allow-downtime --yes", "the volumes of test/db cannot move");
+    // The data now keeps the database on its node.
+    db.as_object_mut().unwrap().remove("placement");
+    apply(&operator, [db], "--wait");
+    let [a, b, c, _] = all[0].ip().octets();
+    let addresses: Vec<SocketAddr> = (101..=105).map(|last| ([a, b, c, last], 5432).into()).collect();
+    let rows = postgres::Client::at("db", &addresses);
+    rows.wait_progress().unwrap();
+
+    reboot(&operator, all);
+    rows.check().unwrap();
+
+    without_failed_request(all, || {
+        operator.start_until("host remove s2 --yes", "s2: leaving the control nodes").unwrap().kill9().unwrap();
+        succeeds(&operator, "host remove s2 --yes");
+    });
+    rows.check().unwrap();
+    assert_eq!(ask(&operator, "cluster members").as_array().unwrap().len(), 2);
+    all[1].ok("! systemctl is-enabled ring-server && test ! -e /var/lib/ring/identity && test -z \"$(docker ps -q)\"").unwrap();
+
+    bucket.create_target(&operator.ring).unwrap();
+    rows.wait_progress().unwrap();
+    let saved = rows.acknowledged_count();
+    succeeds(&operator, &format!("backup create test/rows --target {} --mode pause", s3::TARGET));
+    succeeds(&operator, &format!("backup cluster --target {}", s3::TARGET));
+    let image = server_image(ServerKind::Container).unwrap();
+    let new = lab.start_servers(4..=5, (ServerKind::Container, &image), &image_archives(), &[]).unwrap();
+    operator.configure_ssh(&new, "").unwrap();
+    let restore = format!("host add s4 s5 --restore production {} --yes", bucket.location());
+    fails(&operator, &restore, "still answers");
+    for server in all {
+        server.cut_power().unwrap();
+    }
+    // The secret key and the bucket have to suffice.
+    fs::rename(operator.dir().join("config/clusters/production/secret-key"), operator.dir().join("key")).unwrap();
+    fs::remove_dir_all(operator.dir().join("config")).unwrap();
+
+    succeeds(&operator, &format!("{restore} --secret-key-file key"));
+    succeeds(&operator, "volume restore --lost --yes");
+
+    eventually(SOON, "the shop", || request(&new).map(Some)).unwrap();
+    let first_lost = rows.missing().unwrap().first().copied();
+    assert!(first_lost.is_none_or(|number| number > saved as u64), "the backup has {saved} rows, but {first_lost:?} is missing");
+    let names: Vec<_> = ask(&operator, "node list")
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|node| json!([node["name"], node["status"], node["ingress"]]))
+        .collect();
+    assert_eq!(json!(names), json!([["s1", "ready", true], ["s3", "ready", true]]));
+    assert_eq!(ask(&operator, "cluster token list"), json!([]));
+}
