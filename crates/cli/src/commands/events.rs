@@ -9,7 +9,8 @@ use ring_api::query::HistoryQuery;
 use ring_types::{Span, SubjectKind, TimelineKind};
 
 use super::past::{Selection, namespace_warnings, or_too_old, unknown_names};
-use crate::error::CliError;
+use super::poll::poll;
+use crate::error::{CliError, Exit};
 use crate::format::{Format, OutputArgs};
 use crate::output::{ListView, Reply, print_or_fail};
 use crate::rows::{event_text, printable};
@@ -112,8 +113,11 @@ async fn follow(
             query.after = query.after.max(Some(event.version));
             print_or_fail(&line(event, format)?)?;
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
-        events = client.timeline(&query).await?;
+        // The wait replaces the default reaction to Ctrl-C.
+        if tokio::time::timeout(POLL_INTERVAL, tokio::signal::ctrl_c()).await.is_ok() {
+            return Ok(Reply::default().exit(Exit::Interrupted as u8));
+        }
+        events = poll(None, async || client.timeline(&query).await, |found, _| Ok(Some(found))).await?.unwrap_or_default();
     }
 }
 

@@ -16,7 +16,7 @@ pub(crate) struct Selection {
     /// Name of a deployment or NAMESPACE/NAME, also of a deleted one [default: all]
     #[arg(value_name = "NAME", add = names(NamesOf::Deployments))]
     pub(super) name: Option<String>,
-    /// Only this namespace
+    /// Omit the other namespaces
     #[arg(short, long, value_name = "NAMESPACE", add = names(NamesOf::Namespaces))]
     namespace: Option<String>,
     /// Start: a duration such as 12h, a local time such as 03:00 or '2026-12-18 15:15:18', or an RFC 3339 time

@@ -43,7 +43,14 @@ pub(crate) async fn run(client: &Client, args: TopArgs) -> Result<Reply, CliErro
         let note = "nothing was measured for this selection; nodes take a sample every 10 seconds, and keep a week";
         return Ok(Reply::default().note(note).note("show the hosts with: ring top --nodes").warn(warnings));
     }
-    Ok(Reply::view(UsageView(history), args.output.format).warn(warnings))
+    let fails =
+        history.series.iter().any(|one| one.total.errors * 20 > one.total.requests) && !args.output.format.is_for_programs();
+    let reply = Reply::view(UsageView(history), args.output.format).warn(warnings);
+    Ok(if fails {
+        reply.note("the times omit requests without a response; see: ring logs NAME --requests --status failed")
+    } else {
+        reply
+    })
 }
 
 struct UsageView(UsageHistory);

@@ -1,6 +1,6 @@
 //! The texts of alerts.
 
-use ring_state::{Deployment, Phase, Problem, State, Subject, Symptom, rounded};
+use ring_state::{Deployment, MemberState, Phase, Problem, State, Subject, Symptom, rounded};
 use ring_types::{Kind, Name, ProblemKind, ReleaseStatus, SubjectKind, Timestamp};
 
 use super::release_before;
@@ -50,6 +50,12 @@ fn is_gone(state: &State, subject: &Subject, names: Option<&(&Name, Name)>) -> b
         (SubjectKind::Volume, Some((namespace, name))) => state.volume_named(namespace, name).is_none(),
         (SubjectKind::Route, _) => !state.route_list().iter().any(|route| route.name == subject.name && route.ready > 0),
         (SubjectKind::Node, _) => state.nodes().all(|node| node.name.as_str() != subject.name),
+        (SubjectKind::Certificate, _) => state.tls_hosts().iter().all(|one| one.host != subject.name),
+        (SubjectKind::ControlNode, _) => {
+            state.members().all(|one| one.name.as_str() != subject.name || one.state == MemberState::Removed)
+        }
+        (SubjectKind::BackupTarget, _) => state.backup_targets().all(|one| one.name.as_str() != subject.name),
+        (SubjectKind::Webhook, _) => state.webhooks().all(|one| !one.id.to_string().starts_with(&subject.name)),
         _ => false,
     }
 }

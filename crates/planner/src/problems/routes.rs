@@ -93,7 +93,7 @@ impl RouteWatch {
             return Vec::new();
         }
         let owners = owners(state);
-        self.suspend_recovered(&owners, down, now, traffic.span);
+        self.suspend_recovered(&owners, down, now, traffic);
         // Only a good request shows that a ready instance works again. A silent ingress node may still answer with errors.
         let is_recent = |streak: &Streak| now < streak.last_error + pace.minutes(5);
         self.streaks.retain(|name, streak| {
@@ -116,17 +116,30 @@ impl RouteWatch {
         failing.chain(slow.filter_map(|rates| Some(slowness(owners.get(&rates.route)?, rates)))).collect()
     }
 
-    /// The rates contain the errors of a route without instances for one window after their return. They are no second problem.
-    fn suspend_recovered(&mut self, owners: &BTreeMap<String, ListedRoute>, down: &[&Subject], now: Timestamp, window: Span) {
+    /// The rates contain the errors of a route without instances for one window after their return. They are no second problem,
+    /// unless the reports since then have no good request either.
+    fn suspend_recovered(
+        &mut self,
+        owners: &BTreeMap<String, ListedRoute>,
+        down: &[&Subject],
+        now: Timestamp,
+        traffic: &ClusterTraffic,
+    ) {
         let is_down = |route: &&ListedRoute| route.ready == 0 || (!down.is_empty() && down.contains(&&worker(route)));
         let is_forwarded = |route: &&ListedRoute| route.route.as_ref().is_some_and(|one| one.redirect.is_none());
         self.down_at.extend(owners.values().filter(is_forwarded).filter(is_down).map(|route| (route.name.clone(), now)));
-        self.down_at.retain(|_, at| now < *at + window + REPORT_DELAY);
         for (route, streak) in &mut self.streaks {
-            if let Some(at) = self.down_at.get(route) {
-                streak.is_suspended = *at != now;
-            }
+            let Some(at) = self.down_at.get(route).copied() else { continue };
+            let only_fails =
+                |rates: &RouteRates| rates.route == *route && rates.errors_per_hour >= rates.requests_per_hour.max(1);
+            streak.is_suspended = match now {
+                _ if now == at => false,
+                _ if now < at + REPORT_DELAY + REPORT_DELAY => true,
+                _ if now < at + traffic.span + REPORT_DELAY => !traffic.routes.iter().any(only_fails),
+                _ => streak.last_error != now,
+            };
         }
+        self.down_at.retain(|_, at| now < *at + traffic.span + REPORT_DELAY);
     }
 }
 

@@ -211,6 +211,12 @@ fn a_route_without_responses_fails_and_errors_of_an_ended_outage_do_not() {
         .map(|(state, seconds)| watch.observe(state, &traffic, &[], at(seconds), Pace::default()).len());
     assert_eq!(counts, [0, 0, 1, 0], "a start is a problem only after a minute, and only until its end");
 
+    assert_eq!(watch.observe(&world.state, &traffic, &[], at(82), Pace::default()).len(), 1, "no request has succeeded since");
+    assert_eq!(
+        watch.observe(&world.state, &ClusterTraffic { routes: Vec::new(), ..traffic.clone() }, &[], at(101), Pace::default()),
+        []
+    );
+
     // One request in each window: too few for a new problem, but enough to continue that of the crashes.
     let mut rare = traffic;
     (rare.routes[0].requests_per_hour, rare.routes[0].errors_per_hour, rare.routes[0].p99_micros) = (120, 120, None);
@@ -293,4 +299,18 @@ fn a_schedule_recovers_with_its_next_good_run() {
     });
     watched.run(400, |_| {});
     assert_eq!(watched.labels(), ["WARN", "OK"], "{:#?}", watched.messages);
+}
+
+#[test]
+fn a_subject_that_is_gone_has_not_recovered() {
+    use ring_types::SubjectKind::{BackupTarget, Certificate, ControlNode, Webhook};
+
+    let (mut watched, _) = Watched::new();
+    let subjects = [BackupTarget, ControlNode, Webhook].map(|kind| Subject::global(kind, &"gone"));
+    let subjects = subjects.into_iter().chain([Subject::namespaced(Certificate, &name("ns"), &"gone.test")]);
+    watched.measured.extend(subjects.map(|subject| Symptom::new(ProblemKind::CertificateInvalid, subject, "fails", "", "")));
+    watched.run(300, |_| {});
+    watched.measured.clear();
+    watched.run(300, |_| {});
+    assert_eq!(watched.labels()[4..], ["ENDED"; 4], "{:#?}", watched.messages);
 }

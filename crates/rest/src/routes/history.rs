@@ -144,7 +144,8 @@ fn point(sum: &UsagePoint) -> model::UsagePoint {
     (view.at, view.cpu_millis, view.cpu_peak_millis) =
         (Timestamp(sum.at_ms), sum.cpu_mean(), sum.cpu_mean().map(|_| sum.cpu_peak));
     (view.memory_peak_bytes, view.memory_limit_bytes, view.disk_free_bytes) = (sum.memory_peak, sum.memory_limit, sum.disk_free);
-    (view.requests, view.errors) = (sum.requests, sum.errors);
+    // A request counts at its start, and its failure can fall into the next step.
+    (view.requests, view.errors) = (sum.requests.max(sum.errors), sum.errors);
     (view.p50_micros, view.p99_micros) = (latency_quantile_micros(&buckets, 0.5), latency_quantile_micros(&buckets, 0.99));
     view
 }
