@@ -54,7 +54,17 @@ fn reboot(operator: &Operator, all: &[Server]) {
     fails(operator, "host reboot s3 --yes --timeout 2s", "s3 was not rebooted, because it still runs test/migrate");
     succeeds(operator, "stop test/migrate");
     assert!(succeeds(operator, "host reboot --all --if-required").contains("0 hosts rebooted"));
-    assert_eq!(on_each(all, BOOT_ID), boots);
+    all[2].ok("systemd-run --quiet --unit flash systemd-inhibit --what=shutdown sleep 600").unwrap();
+    fails(operator, "host reboot s3 --yes", "s3 has refused the reboot");
+    all[2].ok("systemctl stop flash docker.socket docker").unwrap();
+    eventually(SOON, "the outage", || Ok(ask(operator, "node inspect s3").to_string().contains("runtime_down").then_some(())))
+        .unwrap();
+    all[0].ok("touch /run/reboot-required").unwrap();
+    fails(operator, "host reboot --all --if-required --timeout 2s --yes", "s3 does not work after 2.0s: it cannot use docker");
+    all[2].ok("systemctl start docker").unwrap();
+    eventually(SOON, "the engine", || operator.ring.line("host reboot s2 s3 --if-required")?.ok().map(Some)).unwrap();
+    succeeds(operator, "deployment wait test/web");
+    assert_eq!((on_each(all, BOOT_ID), ask(operator, "silence")), (boots.clone(), json!([])));
 
     let line = "host reboot --all --allow-downtime --yes";
     without_failed_request(all, || {

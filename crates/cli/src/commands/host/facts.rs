@@ -65,7 +65,6 @@ pub(super) struct Facts {
 /// The facts without a value.
 #[derive(Clone, Copy)]
 pub(super) enum Flag {
-    Systemd,
     /// The program is in `/usr/bin`.
     Package,
     VersionHold,
@@ -104,7 +103,6 @@ impl Facts {
 
     pub(super) fn has(&self, flag: Flag) -> bool {
         let key = match flag {
-            Flag::Systemd => "systemd",
             Flag::Package => "package",
             Flag::VersionHold => "hold",
             Flag::RebootRequired => "reboot-required",
@@ -137,6 +135,11 @@ impl Facts {
     /// A feature of x86-64-v2 that the processor lacks.
     pub(super) fn lacking_feature(&self) -> Option<&str> {
         self.lines.get("lacks")
+    }
+
+    /// The reason why the last `ring host reboot` did not begin.
+    pub(super) fn reboot_refusal(&self) -> Option<String> {
+        self.lines.get("refusal").map(str::to_owned)
     }
 
     /// The file which says that the data directory once had an identity.

@@ -7,11 +7,9 @@ data=$(sed -n 's/^ *RING_DATA_DIR *= *//p' /etc/ring/ring.env 2>/dev/null | tail
 data=${data:-/var/lib/ring}
 fact "time=$(date +%s)"
 fact "data=$data"
-fact "system=$(uname -s)"
 fact "machine=$(uname -m)"
 fact "hostname=$(uname -n)"
 fact "boot=$(cat /proc/sys/kernel/random/boot_id)"
-[ ! -d /run/systemd/system ] || fact systemd=
 for program in docker podman nft apt-get; do ! has $program || fact "program=$program"; done
 if [ "$(uname -m)" = x86_64 ]; then
     for flag in cx16 lahf_lm popcnt sse4_1 sse4_2 ssse3; do grep -qw $flag /proc/cpuinfo || fact "lacks=$flag"; done
@@ -44,3 +42,4 @@ if [ -e /run/reboot-required ] || { [ -n "$kernel" ] && [ "${kernel#*-}" != "$(u
 fi
 [ -z "$(find /run/ring-reboot-pending -mmin -1440 2>/dev/null)" ] || fact reboot-pending=
 if [ "$(systemctl is-system-running 2>/dev/null)" = stopping ] || [ -n "$(find /run/ring-reboot -mmin -1 2>/dev/null)" ]; then fact stopping=; fi
+[ -e /run/ring-reboot ] || [ ! -e /run/ring-reboot-refusal ] || fact "refusal=$(tail -n 1 /run/ring-reboot-refusal)"

@@ -94,7 +94,11 @@ impl Fleet {
     /// Finds a host by its name or its remembered destination.
     pub(super) fn find(&self, records: &Records, wanted: &str) -> Result<&Roles, CliError> {
         let destinations = records.load()?.destinations;
-        let by_destination = || self.all.iter().find(|one| destinations.get(&one.name).is_some_and(|known| known == wanted));
+        let by_destination = || {
+            self.all.iter().find(|one| {
+                destinations.get(&one.name).is_some_and(|known| known == wanted || known.ends_with(&format!("@{wanted}")))
+            })
+        };
         self.all.iter().find(|one| one.name == wanted).or_else(by_destination).ok_or_else(|| CliError::NotFound {
             kind: "node",
             wanted: wanted.to_owned(),

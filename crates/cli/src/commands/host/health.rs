@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use ring_api::client::{Client, ClientError};
-use ring_api::model::{Deployment, Instance, Member, MemberRole, Node};
+use ring_api::model::{Deployment, Instance, Member, MemberRole, NodeDetails, NodeProblem};
 use ring_api::query::DeploymentQuery;
 use ring_types::{Kind, NodeStatus, RuntimeKind, Span};
 
@@ -14,7 +14,6 @@ use super::fleet::{Fleet, Roles};
 use crate::commands::poll::poll;
 use crate::context::single_attempt;
 use crate::error::{CliError, Exit};
-use crate::output::print_warning;
 use crate::resolve::Named as _;
 use crate::time::{format_duration, now};
 
@@ -62,6 +61,8 @@ pub(super) struct Baseline {
     pub(super) workers: BTreeMap<String, u32>,
     runtimes: Vec<RuntimeKind>,
     was_schedulable: bool,
+    /// Also a runtime that was down before has to work.
+    needs_all_runtimes: bool,
     /// The agent of a control node can be down or removed.
     skips_node: bool,
     /// The log index that a control node has to reach. Under writes, its lag may never be 0.
@@ -80,23 +81,22 @@ impl Baseline {
             runtimes: node.runtimes.iter().filter(|one| one.problem.is_none()).map(|one| one.kind).collect(),
             was_schedulable: node.schedulable && node.drain.is_none(),
             skips_node: roles.member.is_some() && node.status == NodeStatus::Lost,
-            index: Cell::default(),
+            ..Self::default()
         })
     }
 
-    /// After an interrupted reboot, nothing says what worked before. Each worker that has started there recently gets its time.
-    pub(super) async fn wait_for_starts(client: &Client, roles: &Roles, limit: Span) -> Result<(), CliError> {
-        Self::default().wait(client, roles, limit).await?;
-        let Some(node) = &roles.node else { return Ok(()) };
-        let is_recent = |one: &Instance| one.node_id == Some(node.id) && one.created_at.is_some_and(|at| now() < at + limit);
+    /// A reboot that breaks one host would break the next one too, and a repetition no longer knows what worked before.
+    pub(super) fn after_reboot(self) -> Self {
+        Self { needs_all_runtimes: true, ..self }
+    }
+
+    /// For a host that an interrupted run has rebooted: each worker that has started there within this time has to be ready.
+    pub(super) async fn of_recent_starts(client: &Client, roles: &Roles, time: Span) -> Result<Self, ClientError> {
+        let id = roles.node.as_ref().map(|node| node.id);
+        let is_recent = |one: &Instance| id.is_some() && one.node_id == id && one.created_at.is_some_and(|at| now() < at + time);
         let all = deployments(client, Kind::Worker, None).await?;
-        let workers =
-            all.iter().filter(|one| one.instances.iter().any(is_recent)).map(|one| (one.full_name(), u32::MAX)).collect();
-        match (Self { workers, ..Self::default() }).wait(client, roles, limit).await {
-            Err(error @ CliError::WaitFailed { .. }) => print_warning(&error.to_string()),
-            other => other?,
-        }
-        Ok(())
+        let workers = all.iter().filter(|one| one.instances.iter().any(is_recent)).map(|one| (one.full_name(), u32::MAX));
+        Ok(Self { workers: workers.collect(), ..Self::default() })
     }
 
     /// Waits until the host is a voter with the whole log, its agent answers, and its workers are ready.
@@ -115,7 +115,11 @@ impl Baseline {
         let unit = if roles.member.is_some() { "ring-server" } else { "ring-agent" };
         reached.await?.ok_or_else(|| {
             let message = format!("{name} does not work after {}: {last}", format_duration(limit));
-            CliError::wait_ended(Exit::General, message, format!("see `ring status`, and on the host: journalctl -u {unit}"))
+            CliError::wait_ended(
+                Exit::General,
+                message,
+                format!("see `ring status`, and on the host `ring doctor` and `journalctl -u {unit}`"),
+            )
         })
     }
 
@@ -126,7 +130,7 @@ impl Baseline {
             return Ok(Some(obstacle.to_owned()));
         }
         let Some(node) = roles.node.as_ref().filter(|_| !self.skips_node) else { return Ok(None) };
-        if let Some(obstacle) = self.of_node(client, &client.node(node.id).await?).await? {
+        if let Some(obstacle) = self.of_node(client, &client.node_details(node.id).await?).await? {
             return Ok(Some(obstacle));
         }
         if self.workers.is_empty() {
@@ -156,7 +160,11 @@ impl Baseline {
         Ok(logs.max().is_some_and(|last| Some(last) < index).then_some("its control node still receives the log"))
     }
 
-    async fn of_node(&self, client: &Client, node: &Node) -> Result<Option<String>, ClientError> {
+    async fn of_node(
+        &self,
+        client: &Client,
+        NodeDetails { node, problems, .. }: &NodeDetails,
+    ) -> Result<Option<String>, ClientError> {
         // A node stays `ready` during a short restart, so only an answer through its session proves that the agent is back.
         let answers = async || match client.node_disks(Some(node.id)).await {
             Err(error) if matches!(error.status(), Some(400 | 404)) => Ok(true),
@@ -167,6 +175,9 @@ impl Baseline {
         }
         if self.was_schedulable && node.drain.is_some_and(|drain| drain.until_return) {
             return Ok(Some("its drain has not ended".to_owned()));
+        }
+        if let Some(outage) = problems.iter().find(|one| self.needs_all_runtimes && one.kind == NodeProblem::RUNTIME_DOWN) {
+            return Ok(Some(format!("it {}", outage.summary)));
         }
         let works = |kind: &RuntimeKind| node.runtimes.iter().any(|one| one.kind == *kind && one.problem.is_none());
         Ok(self.runtimes.iter().find(|kind| !works(kind)).map(|kind| format!("its runtime {kind} does not work")))

@@ -2,6 +2,10 @@
 # shellcheck disable=SC2154 # The client sets both variables.
 # Holds the lock of this host while lines arrive, and until a started installation has ended. Variables: owner, staged.
 # The kernel releases the lock with this process, so none can remain.
+if [ ! -d /run/systemd/system ] || ! command -v flock >/dev/null; then
+    echo "it needs Linux with systemd and flock; docs/how-to/cluster-setup.md describes other hosts" >&2
+    exit 1
+fi
 file=/run/ring-host.lock
 installing() { [ "$(systemctl is-active ring-install 2>/dev/null)" = activating ]; }
 trap '' HUP PIPE

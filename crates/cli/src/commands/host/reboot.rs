@@ -23,10 +23,13 @@ use crate::completion::{NamesOf, names};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::output::{Reply, print_note};
+use crate::rows::printable;
 use crate::time::{format_duration, now};
 
 /// Marks the hosts that `--all` has not reached. The boot deletes it.
 const PENDING_FILE: &str = "/run/ring-reboot-pending";
+/// Has the error of `systemctl reboot`.
+const REFUSAL_FILE: &str = "/run/ring-reboot-refusal";
 /// systemd ends a whole shutdown after 30 minutes.
 const LONGEST_MOVE: Span = Span::seconds(20 * 60);
 const PAUSE: Duration = Duration::from_millis(500);
@@ -65,18 +68,21 @@ pub(super) async fn run(context: &Context, args: &Reboot) -> Result<Reply, CliEr
     let selected = fleet.select(&records, &args.hosts)?;
     let mut connected = fleet.open(&run, &records, &selected).await?;
     let mut plan = Plan::default();
-    let due = make_plan(&mut plan, (&client, &fleet, &connected), &selected, args).await?;
+    let continues = args.all && connected.0.values().any(|host| host.facts.has(Flag::RebootPending));
+    let due = make_plan(&mut plan, (&client, &fleet, &connected), (&selected, continues), args).await?;
     let steps = async {
+        // The alerts of an interrupted run are news by now.
+        let checked = check_skipped(&client, &selected, (&due, continues), args).await;
+        end_silences(&client, &records).await?;
+        checked?;
         for roles in due.iter().filter(|_| args.all) {
             connected.get(roles)?.ssh.run("cannot prepare the reboot", &format!("touch {PENDING_FILE}")).await?;
         }
-        // An interrupted run has not seen the result of its last host.
-        for roles in selected.iter().filter(|one| !due.is_empty() && !due.iter().any(|other| other.name == one.name)) {
-            Baseline::wait_for_starts(&client, roles, args.timeout).await?;
-        }
         let mut warnings = Vec::new();
         for roles in &due {
-            warnings.extend(Step { client: &client, run: &run, args, roles }.reboot(&fleet, &mut connected).await?);
+            warnings.extend(
+                Step { client: &client, run: &run, records: &records, args, roles }.reboot(&fleet, &mut connected).await?,
+            );
         }
         let reply = Reply::line(format!("{} rebooted", counted(due.len(), "host"))).warn(warnings);
         let has_moved = !due.is_empty() && fleet.nodes().count() > 1;
@@ -93,10 +99,9 @@ pub(super) async fn run(context: &Context, args: &Reboot) -> Result<Reply, CliEr
 async fn make_plan<'a>(
     plan: &mut Plan,
     (client, fleet, connected): (&Client, &Fleet, &Connected),
-    selected: &[&'a Roles],
+    (selected, continues): (&[&'a Roles], bool),
     args: &Reboot,
 ) -> Result<Vec<&'a Roles>, CliError> {
-    let continues = args.all && connected.0.values().any(|host| host.facts.has(Flag::RebootPending));
     let (mut due, mut checks) = (Vec::new(), Vec::new());
     for roles in selected {
         let host = connected.get(roles)?;
@@ -132,6 +137,31 @@ async fn make_plan<'a>(
     Ok(due)
 }
 
+/// A host that needs no reboot can be one that an earlier run has broken.
+async fn check_skipped(
+    client: &Client,
+    selected: &[&Roles],
+    (due, continues): (&[&Roles], bool),
+    args: &Reboot,
+) -> Result<(), CliError> {
+    for roles in selected.iter().filter(|one| due.iter().all(|other| other.name != one.name)) {
+        let baseline =
+            if continues { Baseline::of_recent_starts(client, roles, args.timeout).await? } else { Baseline::default() };
+        let hint = "no further host was rebooted; to continue without this one, name the others";
+        baseline.after_reboot().wait(client, roles, args.timeout).await.inspect_err(|_| print_note(hint))?;
+    }
+    Ok(())
+}
+
+/// A silence also expires by itself, so a failed request is no error.
+async fn end_silences(client: &Client, records: &Records) -> Result<(), CliError> {
+    let targets = records.load()?.silences;
+    for target in &targets {
+        let _ = client.put_silence(target, Span::ZERO).await;
+    }
+    if targets.is_empty() { Ok(()) } else { records.change(|all| all.silences.clear()) }
+}
+
 /// An older agent neither drains its node nor stops its databases cleanly.
 fn check_program(fleet: &Fleet, roles: &Roles, host: &Host) -> Result<(), CliError> {
     let is_current = host.facts.has(Flag::CurrentProgram) && fleet.status.level >= Feature::ShutdownDrain.version().0;
@@ -155,6 +185,7 @@ async fn check_downtime(client: &Client, roles: &Roles, args: &Reboot) -> Result
 struct Step<'a> {
     client: &'a Client,
     run: &'a Run,
+    records: &'a Records,
     args: &'a Reboot,
     roles: &'a Roles,
 }
@@ -165,9 +196,11 @@ impl Step<'_> {
         let Self { client, roles, args, .. } = *self;
         self.wait_for_jobs().await?;
         sound_fleet(client).await?;
-        let (stopped, baseline) = (check_downtime(client, roles, args).await?, Baseline::take(client, roles).await?);
+        let (stopped, baseline) =
+            (check_downtime(client, roles, args).await?, Baseline::take(client, roles).await?.after_reboot());
         connected.check_locks()?;
         let (silenced, start) = (self.silence(&stopped).await, Instant::now());
+        self.records.change(|all| all.silences.extend(silenced))?;
         let down = RefCell::new(BTreeSet::new());
         let steps = async {
             let mut host = self.restart(connected).await?;
@@ -183,9 +216,7 @@ impl Step<'_> {
             () = self.watch(&baseline, &down) => Ok(()),
         };
         // After a failure, the alerts are news.
-        for target in silenced {
-            let _ = client.put_silence(&target, Span::ZERO).await;
-        }
+        end_silences(client, self.records).await?;
         result?;
         let unplanned = down.into_inner().into_iter().filter(|name| !stopped.contains_key(name));
         Ok(unplanned
@@ -239,8 +270,8 @@ impl Step<'_> {
         let (destination, boot) = (host.destination().to_owned(), host.facts.boot.clone());
         host.say("rebooting");
         // The shutdown can end the connection before the answer, so a unit requests it.
-        let script =
-            format!("echo {moves} >{PLANNED_REBOOT_FILE}; systemd-run --quiet --collect sh -c 'sleep 1; systemctl reboot'");
+        let request = format!("sleep 1; systemctl reboot 2>{REFUSAL_FILE} || rm {PLANNED_REBOOT_FILE}");
+        let script = format!("echo {moves} >{PLANNED_REBOOT_FILE}; systemd-run --quiet --collect sh -c '{request}'");
         host.ssh.run("cannot start the reboot", &script).await?;
         connected.0.remove(&self.roles.name);
         let (deadline, mut details) = (Instant::now() + moves.duration() + self.args.timeout.duration(), Vec::new());
@@ -248,11 +279,17 @@ impl Step<'_> {
             sleep(PAUSE).await;
             let attempt = async {
                 let ssh = Ssh::connect(&self.run.access, &destination).await?;
-                if Facts::read(&ssh).await?.boot == boot { Ok(None) } else { self.run.lock(ssh).await.map(Some) }
+                let facts = Facts::read(&ssh).await?;
+                if facts.boot == boot { Ok(Err(facts.reboot_refusal())) } else { self.run.lock(ssh).await.map(Ok) }
             };
-            match attempt.await {
-                Ok(Some(host)) => return Ok(host),
-                Ok(None) => details = vec!["it still runs its previous boot".to_owned()],
+            let result: Result<_, CliError> = attempt.await;
+            match result {
+                Ok(Ok(host)) => return Ok(host),
+                Ok(Err(Some(refusal))) => {
+                    let hint = "see there what blocks it: systemd-inhibit --list";
+                    return Err(CliError::failed(format!("{destination} has refused the reboot: {}", printable(&refusal)), hint));
+                }
+                Ok(Err(None)) => details = vec!["it still runs its previous boot".to_owned()],
                 Err(error) => details = error.details(),
             }
         }

@@ -22,6 +22,8 @@ pub(super) struct Remembered {
     pub(super) restored: Option<String>,
     /// Join tokens that are not revoked yet.
     pub(super) tokens: Vec<JoinTokenId>,
+    /// The targets of the silences of a running reboot.
+    pub(super) silences: Vec<String>,
     /// By the name in the cluster.
     pub(super) destinations: BTreeMap<String, String>,
 }

@@ -83,7 +83,7 @@ impl Run {
 
     pub(super) async fn lock(&self, ssh: Ssh) -> Result<Host, CliError> {
         let script = format!("owner={} staged={STAGED_DIR}\n{}", quote(&self.owner), include_str!("lock.sh"));
-        let (lock, mut pipe, answer) = ssh.start("cannot lock the host, which needs Linux with systemd", &script).await?;
+        let (lock, mut pipe, answer) = ssh.start("cannot lock the host", &script).await?;
         match answer.strip_prefix("busy ") {
             Some(owner) if owner == self.owner => {
                 return Err(CliError::failed(

@@ -192,7 +192,7 @@ fn can_move(data: &NodeData, node: &Node) -> bool {
 fn data_stays(node: &Node, data: &[&NodeData]) -> CliError {
     let name = &node.name;
     let rescue = match node.status {
-        NodeStatus::Ready => "copy or delete it, or ",
+        NodeStatus::Ready => "delete its deployment or volume if you no longer need it, or ",
         _ if data.iter().any(|one| one.slot.is_none()) => "restore its named volumes with `ring volume restore --lost`, or ",
         _ => "",
     };

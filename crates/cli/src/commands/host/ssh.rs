@@ -209,7 +209,7 @@ impl Ssh {
 
     /// `path` is fixed text.
     pub(super) async fn upload(&self, path: &str, content: impl AsyncRead + Unpin) -> Result<(), CliError> {
-        self.check("cannot copy the program", self.exchange(&format!("sh -c 'cat >{path}'"), content).await?).map(drop)
+        self.check(&format!("cannot write {path}"), self.exchange(&format!("sh -c 'cat >{path}'"), content).await?).map(drop)
     }
 
     /// Starts a script that keeps running, and returns with its first line of output. The script reads from the returned pipe.

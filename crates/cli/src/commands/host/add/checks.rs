@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use ring_api::model::Node;
 use ring_types::Name;
 
-use super::super::facts::{Flag, Identity};
+use super::super::facts::Identity;
 use super::super::fleet::{Fleet, Roles};
 use super::super::plan::Plan;
 use super::super::program::{Programs, Staged};
@@ -82,15 +82,15 @@ pub(super) async fn make_plan<'a>(
     }
     if args.replace.is_some() && !newcomers.is_empty() {
         plan.warnings
-            .push("a worker whose data is not on the new host waits for it; the former host must never start again".to_owned());
+            .push("a worker whose data is not on the new host waits for it; no other host may run as this node again".to_owned());
     }
     Ok((plan, newcomers))
 }
 
 /// Returns the place of a host that already belongs to the cluster.
 fn check_host<'a>(args: &Add, fleet: Option<&'a Fleet>, host: &Host) -> Result<Option<&'a Roles>, CliError> {
-    if !host.facts.has(Flag::Systemd) {
-        return Err(host.error("it does not run systemd", "set it up by hand: see docs/how-to/cluster-setup.md"));
+    if args.install_docker && !missing_programs(host).is_empty() && !host.facts.has_program("apt-get") {
+        return Err(host.error("--install-docker needs apt", "install Docker and nftables yourself, and omit the option"));
     }
     if let Some(identity) = &host.facts.identity {
         let roles = fleet.and_then(|fleet| fleet.of(&host.facts));
@@ -106,9 +106,6 @@ fn check_host<'a>(args: &Add, fleet: Option<&'a Fleet>, host: &Host) -> Result<O
     if let Some(file) = host.facts.record().filter(|_| args.replace.is_none()) {
         let hint = format!("mount its disk; if the data is lost, continue with --replace NODE, or delete {file} there");
         return Err(host.error(format!("{} had the data of a node, and lacks it now", host.facts.data_dir), hint));
-    }
-    if args.install_docker && !missing_programs(host).is_empty() && !host.facts.has_program("apt-get") {
-        return Err(host.error("--install-docker needs apt", "install Docker and nftables yourself, and omit the option"));
     }
     fleet.map_or(Ok(()), |fleet| check_name(args, fleet, host)).map(|()| None)
 }
@@ -163,7 +160,7 @@ fn check_name(args: &Add, fleet: &Fleet, host: &Host) -> Result<(), CliError> {
     }
 }
 
-fn missing_programs(host: &Host) -> Vec<&'static str> {
+pub(super) fn missing_programs(host: &Host) -> Vec<&'static str> {
     let has = |name| host.facts.has_program(name);
     [(!has("docker") && !has("podman")).then_some("Docker"), (!has("nft")).then_some("nftables")].into_iter().flatten().collect()
 }
@@ -177,6 +174,9 @@ fn describe_member(plan: &mut Plan, args: &Add, host: &Host, roles: &Roles) {
     plan.keep(destination, format!("already is the {} '{}'", roles.kind(), roles.name));
     if !host.facts.runs_ring() {
         plan.change(destination, "start its service");
+    }
+    if args.install_docker && !missing_programs(host).is_empty() {
+        plan.change(destination, format!("install {}", missing_programs(host).join(" and ")));
     }
     if args.ingress && node.is_some_and(|node| !node.ingress) {
         plan.change(destination, "give it the ingress role");

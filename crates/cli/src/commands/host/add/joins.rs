@@ -7,7 +7,8 @@ use ring_types::{JoinTokenId, Span};
 use super::super::facts::Facts;
 use super::super::fleet::Fleet;
 use super::super::health::Baseline;
-use super::super::remote::{Host, all_or_none, for_each};
+use super::super::remote::{Host, Job, all_or_none, for_each};
+use super::checks::missing_programs;
 use super::request::{Newcomer, Setup};
 use crate::commands::cluster::replacement_token;
 use crate::error::CliError;
@@ -20,8 +21,14 @@ pub(super) async fn run(setup: &Setup<'_>, client: &Client, newcomers: &[Newcome
         revoke(setup, client, id).await?;
     }
     let is_new = |host: &Host| newcomers.iter().any(|new| new.host.destination() == host.destination());
-    for host in setup.hosts.iter().filter(|host| !is_new(host) && !host.facts.runs_ring()) {
-        host.start_service().await?;
+    for host in setup.hosts.iter().filter(|host| !is_new(host)) {
+        if setup.args.install_docker && !missing_programs(host).is_empty() {
+            host.say("installing Docker");
+            host.run_job("the installation has failed", "ring host install --quiet --install-docker", &Job::default()).await?;
+        }
+        if !host.facts.runs_ring() {
+            host.start_service().await?;
+        }
     }
     let others =
         for_each(setup.hosts.iter().filter(|host| !is_new(host)), async |host| wait_ready(setup, client, host).await).await;

@@ -23,6 +23,8 @@ use crate::value_parsers::key_value;
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("source").args(["path", "endpoint"]).requires("restore"))]
+#[command(group = ArgGroup::new("bucket_options").multiple(true).requires("endpoint")
+    .args(["bucket", "prefix", "region", "ca_file", "virtual_hosts", "credentials_file"]))]
 pub(crate) struct Add {
     /// SSH destinations: [USER@]HOST[:PORT], or names from the configuration of ssh; other users than root need sudo
     #[arg(required = true, value_name = "DESTINATION", value_parser = parse_destination)]
@@ -33,7 +35,7 @@ pub(crate) struct Add {
     /// As --new, but from the newest snapshot in a bucket or folder; each host takes the place of a lost one
     #[arg(long, value_name = "CONTEXT", value_parser = parse_name, conflicts_with = "new", requires = "source")]
     pub(super) restore: Option<Name>,
-    /// Role of the hosts in the current cluster [default: agent, or the role of the replaced node]
+    /// Role of the hosts in the current cluster [default: agent; control if --replace names a present control node]
     #[arg(long, value_enum, conflicts_with_all = ["new", "restore"])]
     pub(super) role: Option<JoinAs>,
     /// Give the hosts the ingress role, so that they serve the routes
