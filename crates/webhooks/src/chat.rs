@@ -15,6 +15,7 @@ const MAX_BYTES: usize = 3800;
 /// The importance of an event for the reader, the highest first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
+    Test,
     Down,
     EndOfDown,
     Other,
@@ -27,6 +28,7 @@ fn rank(event: &HookEvent) -> Rank {
         HookKind::ProblemOpened if is_critical(&event.after) => Rank::Down,
         HookKind::ProblemResolved if is_critical(&event.before) => Rank::EndOfDown,
         HookKind::ProblemResolved => Rank::EndOfWarning,
+        HookKind::Test => Rank::Test,
         _ => Rank::Other,
     }
 }
@@ -43,10 +45,11 @@ fn by_rank<'a>(events: &[&'a HookEvent]) -> Vec<&'a HookEvent> {
 }
 
 pub(super) fn is_urgent(events: &[&HookEvent]) -> bool {
-    by_rank(events).first().is_some_and(|event| rank(event) == Rank::Down)
+    by_rank(events).iter().any(|event| rank(event) == Rank::Down)
 }
 
-/// One text for these events. If it is too long, the first lines of outages count most, then their details, then the rest.
+/// One text for these events. If it is too long, each part keeps its first line, or else its name. The rest of the room is for the
+/// details of outages.
 pub(super) fn message(events: &[&HookEvent]) -> String {
     let events = by_rank(events);
     let texts: Vec<_> = events.iter().map(|event| text(event)).collect();
@@ -54,15 +57,18 @@ pub(super) fn message(events: &[&HookEvent]) -> String {
     if fits(&whole) {
         return whole;
     }
-    let mut parts: Vec<_> = texts.iter().map(|text| text.lines().next().unwrap_or_default()).collect();
-    let outages = events.partition_point(|event| rank(event) <= Rank::EndOfDown);
-    if outages > 1 && !fits(&parts[..outages].join("\n")) {
-        return format!("{}\n{} in all; next: ring status", names(&events[..outages]), counted(events.len(), "change"));
-    }
-    for (index, text) in texts.iter().enumerate() {
-        let first_line = std::mem::replace(&mut parts[index], text);
-        let needed = if index < outages { &parts[..outages] } else { &parts[..] };
-        if texts.len() > 1 && !fits(&needed.join("\n")) {
+    let first_lines = || texts.iter().map(|text| text.lines().next().unwrap_or_default().to_owned());
+    let after = |limit| events.partition_point(|event| rank(event) <= limit);
+    let with_names_from = |start: usize, share: usize| {
+        first_lines().take(start).chain((start < events.len()).then(|| names(&events[start..], share))).collect::<Vec<_>>()
+    };
+    let attempts = [(events.len(), 1), (after(Rank::EndOfDown), 3), (after(Rank::Test), 1)];
+    let mut choices = attempts.into_iter().map(|(start, share)| (start, with_names_from(start, share)));
+    let fitting = choices.find(|(_, parts)| events.len() == 1 || fits(&parts.join("\n")));
+    let (detailed, mut parts) = fitting.unwrap_or_else(|| (0, with_names_from(after(Rank::Test), 2)));
+    for (index, text) in texts.iter().enumerate().take(detailed) {
+        let first_line = std::mem::replace(&mut parts[index], text.clone());
+        if events.len() > 1 && !fits(&parts.join("\n")) {
             parts[index] = first_line;
             break;
         }
@@ -70,15 +76,21 @@ pub(super) fn message(events: &[&HookEvent]) -> String {
     let brief = parts.join("\n");
     let shown = cut(&brief);
     let mark = if shown.len() < brief.len() { "…" } else { "" };
-    format!("{shown}{mark}\n{} in all; next: ring status", counted(parts.len(), "change"))
+    format!("{shown}{mark}\n{} in all; next: ring status", counted(events.len(), "change"))
 }
 
-/// Only the subjects, each namespace on one line. A large namespace shares the room with the others, so that it hides none.
-fn names(outages: &[&HookEvent]) -> String {
+/// Only the subjects, each namespace on one line, in this share of a message. A large namespace hides no other one.
+fn names(events: &[&HookEvent], share: usize) -> String {
     let mut groups = BTreeMap::<_, Vec<_>>::new();
-    for event in outages {
+    for event in events {
         let subject = object(&event.object);
-        let label = if rank(event) == Rank::Down { "DOWN" } else { "no longer down:" };
+        let label = match rank(event) {
+            Rank::Down => "DOWN".to_owned(),
+            Rank::EndOfDown => "no longer down:".to_owned(),
+            Rank::EndOfWarning => "ended:".to_owned(),
+            _ if event.kind == HookKind::ProblemOpened => "WARN".to_owned(),
+            _ => event.kind.to_string(),
+        };
         let place = subject.namespace.map(|namespace| format!(" in {namespace}")).unwrap_or_default();
         groups.entry((rank(event), label, place)).or_default().push(subject.name.unwrap_or(subject.kind));
     }
@@ -88,9 +100,8 @@ fn names(outages: &[&HookEvent]) -> String {
     };
     let with =
         |shown| groups.iter().map(|((_, label, place), all)| line(label, place, all, shown)).collect::<Vec<_>>().join("\n");
-    let counts: Vec<_> = (2..=outages.len()).collect();
-    let text = with(1 + counts.partition_point(|shown| fits(&with(*shown))));
-    cut(&text).to_owned()
+    let counts: Vec<_> = (2..=events.len()).collect();
+    with(1 + counts.partition_point(|shown| fits(&with(*shown).repeat(share))))
 }
 
 fn fits(text: &str) -> bool {
@@ -196,17 +207,20 @@ mod tests {
     }
 
     #[test]
-    fn warnings_never_displace_the_cause_or_the_end_of_an_outage() {
-        let filler = "x".repeat(80);
-        let mut events: Vec<_> = (0..60)
-            .map(|n| event(&n.to_string(), if n % 2 == 0 { "resolved" } else { "warning" }, &format!("minor {n} {filler}")))
-            .collect();
+    fn warnings_keep_their_names_and_displace_neither_an_outage_nor_a_test() {
+        let minor = |n: usize| {
+            let subject = Subject::global(ring_types::SubjectKind::Node, &format!("n{n}"));
+            let plain = event("", if n.is_multiple_of(2) { "resolved" } else { "warning" }, &"x".repeat(80));
+            HookEvent { object: HookObject::Problem { key: subject.reference(), subject }, ..plain }
+        };
+        let mut events: Vec<_> = (0..60).map(minor).collect();
         events.insert(30, event("web", "critical", "DOWN web\ncause: exited with code 3\nnext: ring logs web"));
         events.push(HookEvent { before: Some("critical".to_owned()), ..event("db", "resolved", "OK db") });
+        events.push(HookEvent { kind: HookKind::Test, ..event("test", "", "") });
         let events: Vec<_> = events.iter().collect();
         let text = message(&events);
-        assert!(text.starts_with("DOWN web\ncause: exited with code 3\nnext: ring logs web\nOK db\nminor 1 "), "{text}");
-        assert!(text.ends_with("…\n62 changes in all; next: ring status") && is_urgent(&events), "{text}");
-        assert!(!is_urgent(&[events[30], &event("web", "resolved", "OK web")]));
+        assert!(text.contains("a test.\nDOWN web\ncause: exited with code 3\nnext: ring logs web\nOK db\nWARN n1, n3"), "{text}");
+        assert!(text.ends_with("n56, n58\n63 changes in all; next: ring status") && text.contains("n59\nended: n0"), "{text}");
+        assert!(is_urgent(&events) && !is_urgent(&[events[30], &event("web", "resolved", "OK web")]));
     }
 }

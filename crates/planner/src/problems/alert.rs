@@ -3,7 +3,7 @@
 use ring_state::{Deployment, MemberState, Phase, Problem, State, Subject, Symptom, rounded};
 use ring_types::{Kind, Name, ProblemKind, ReleaseStatus, SubjectKind, Timestamp};
 
-use super::release_before;
+use super::{FAILURE_AGE, release_before};
 
 pub(super) fn opened(state: &State, symptom: &Symptom, since: Timestamp) -> String {
     let Symptom { kind, subject, summary, cause, next_step, .. } = symptom;
@@ -32,10 +32,12 @@ pub(super) fn resolved(state: &State, problem: &Problem, ended_at: Timestamp) ->
             .is_some_and(|current| current.is_in_phase(Phase::Done) && current.created_at > problem.since),
         _ => true,
     };
-    if !is_repaired {
+    if !is_repaired && ended_at >= problem.since + FAILURE_AGE {
         String::new()
     } else if is_gone(state, subject, names.as_ref()) {
         format!("ENDED {subject} was stopped or removed after {lasted}; the problem was: {summary}")
+    } else if !is_repaired {
+        format!("ENDED {subject} was changed again after {lasted}; the problem was: {summary}")
     } else {
         format!("OK {subject} has recovered after {lasted}; the problem was: {summary}")
     }

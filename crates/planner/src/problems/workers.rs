@@ -64,11 +64,11 @@ pub(super) fn symptom<'a>(
     facts.lack().or_else(|| facts.repeated_crashes()).map(|found| Symptom { part: PART.to_owned(), ..found })
 }
 
-/// The timeline outlives a deleted update. Instances that have all run since before its crashes did not cause them.
+/// The timeline has the crashes of all versions, also of a deleted update. A crash of this one leads to a later instance.
 fn may_be_own(state: &State, worker: &Deployment, crash: &TimelineEntry) -> bool {
-    let is_witness = |one: &&Arc<Instance>| one.memory_kills == 0 && one.running_since.is_some_and(|since| since < crash.at);
+    let is_witness = |one: &&Arc<Instance>| one.memory_kills == 0 && one.created_at < crash.at;
     let live: Vec<_> = state.live_instances_of(worker.id).collect();
-    (live.len() as u32) < worker.desired_replicas() || !live.iter().all(is_witness)
+    crash.at >= worker.created_at && ((live.len() as u32) < worker.desired_replicas() || !live.iter().all(is_witness))
 }
 
 /// The time since which all instances of a worker have run without a crash.

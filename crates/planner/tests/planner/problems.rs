@@ -91,6 +91,19 @@ fn an_hour_of_crashes_with_an_election_gives_one_down_and_one_ok() {
 }
 
 #[test]
+fn a_good_version_inherits_no_crashes() {
+    let (mut watched, old) = Watched::new();
+    watched.run(36, |world| end_running(world, old, &ExitOutcome::Code(3)));
+    let mut spec = Specification::clone(&watched.world.deployment(old).spec);
+    spec.image = "img:good".to_owned();
+    watched.world.change(spec, false);
+    watched.run(30, |world| end_running(world, old, &ExitOutcome::Code(3)));
+    assert_eq!(of_workloads(&watched.world.state, watched.world.now, Pace::default()), []);
+    watched.run(600, |_| {});
+    assert!(watched.messages.is_empty(), "{:#?}", watched.messages);
+}
+
+#[test]
 fn a_worker_gets_its_ok_only_when_its_route_works() {
     let (mut watched, _) = Watched::new();
     let site =

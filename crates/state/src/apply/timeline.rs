@@ -116,6 +116,8 @@ impl Tx<'_> {
         let is_stopped = instance.goal > Goal::Run && deployment.spec.kind == Kind::Worker;
         let kind = match exit.outcome {
             _ if deployment.spec.is_attached() => return,
+            // An engine also reports the earlier kill of a child process with the signal of a stop.
+            ExitOutcome::Signal { .. } if is_stopped && instance.memory_kills > 0 => return,
             ExitOutcome::Signal { oom_killed: true, .. } => TimelineKind::MemoryKill,
             ExitOutcome::NotStarted { cause: StartFailure::Cancelled | StartFailure::NodeGone, .. } => return,
             ExitOutcome::NotStarted { .. } => TimelineKind::StartFailed,
