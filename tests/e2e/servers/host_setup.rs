@@ -138,7 +138,9 @@ fn a_replaced_host_never_counts_as_its_node(operator: &Operator, stranger: &Oper
     all[2].run("systemctl start ring-agent").unwrap();
     eventually(SOON, "the rejection", || all[2].ok("systemctl is-failed ring-agent").map(Some)).unwrap();
     succeeds(operator, "host remove root@s3 --yes");
+    fails(operator, "host add s3 --name s1 --yes", "another host has the name 's1'");
     succeeds(stranger, "host add s3 --new staging --yes");
+    succeeds(stranger, "host upgrade");
     assert_eq!(ask(operator, "node inspect s3")["hostname"], "s2");
     assert_eq!(ask(stranger, "node inspect s3")["status"], "ready");
 }

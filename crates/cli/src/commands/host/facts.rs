@@ -69,8 +69,6 @@ pub(super) enum Flag {
     Package,
     VersionHold,
     RebootRequired,
-    /// The service has ended because the cluster has removed or replaced this host.
-    Rejected,
     /// Its shutdown has begun, or is about to.
     Stopping,
     /// An interrupted `ring host reboot --all` has not reached this host.
@@ -106,12 +104,16 @@ impl Facts {
             Flag::Package => "package",
             Flag::VersionHold => "hold",
             Flag::RebootRequired => "reboot-required",
-            Flag::Rejected => "rejected",
             Flag::Stopping => "stopping",
             Flag::RebootPending => "reboot-pending",
             Flag::CurrentProgram => "level",
         };
         self.lines.get(key).is_some()
+    }
+
+    /// The service has ended because the cluster has removed or replaced this host. The unit of a former role keeps its exit code.
+    pub(super) fn was_rejected(&self) -> bool {
+        !self.runs_ring() && self.identity.as_ref().is_some_and(|own| self.lines.all("rejected").any(|unit| unit == own.unit()))
     }
 
     /// As a service, or in another way.

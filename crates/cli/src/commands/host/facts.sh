@@ -30,7 +30,7 @@ for unit in ring-server ring-agent; do
         fact "pid=$pid"
         "/proc/$pid/exe" __describe 2>/dev/null || true
     elif [ "$(systemctl show -p ExecMainStatus --value $unit 2>/dev/null)" = 6 ]; then
-        fact rejected=
+        fact "rejected=$unit"
     fi
 done
 # Debian and Ubuntu write a file, but not for each kernel. RHEL has a program.

@@ -6,7 +6,7 @@ use ring_api::client::{Client, ClientError};
 use ring_api::model::{ClusterStatus, Member, MemberRole, Node};
 use ring_types::NodeStatus;
 
-use super::facts::{Facts, Flag};
+use super::facts::Facts;
 use super::records::Records;
 use super::remote::{Host, Run, UNCHANGED, all_or_none};
 use crate::error::CliError;
@@ -30,7 +30,7 @@ impl Roles {
             |node: &Node| node.status != NodeStatus::Ready || (facts.runs_ring() && facts.generation() == generation);
         self.member.as_ref().map(|known| known.id) == identity.member.as_ref().map(|own| own.id)
             && self.node.as_ref().is_none_or(|node| identity.node == Some(node.id) && is_present(node))
-            && !facts.has(Flag::Rejected)
+            && !facts.was_rejected()
     }
 
     /// A control node counts without its agent, because the quorum needs only the former.
@@ -88,7 +88,7 @@ impl Fleet {
             Some(_) => format!("another host runs as '{name}' in the cluster, or the service there has just stopped"),
             None => format!("{} has no identity, so this is not '{name}'", host.facts.data_dir),
         };
-        Err(host.error(problem, format!("name the destination of {name} with: ring host add USER@ADDRESS")))
+        Err(host.error(problem, format!("wait a minute, or name the destination of {name} with: ring host add USER@ADDRESS")))
     }
 
     /// Finds a host by its name or its remembered destination.

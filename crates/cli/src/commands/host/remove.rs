@@ -9,13 +9,13 @@ use ring_types::{ClusterId, Kind, NodeStatus, REPLACED_VOLUME_MARK, Span};
 use tokio::time::{Instant, sleep};
 
 use super::downtime::{Reason, fits, interrupted, running_jobs};
-use super::facts::{Facts, Flag, Identity};
+use super::facts::{Facts, Identity};
 use super::fleet::{Fleet, Roles};
 use super::health::{Baseline, deployments};
 use super::plan::{Plan, PlanArgs};
 use super::records::Records;
 use super::remote::{Host, Run};
-use super::ssh::{Access, SshArgs};
+use super::ssh::{Access, SshArgs, quote};
 use crate::commands::drain::empty_start_commands;
 use crate::commands::drain_volumes::move_all;
 use crate::commands::login::change_hosts;
@@ -30,6 +30,7 @@ use crate::time::format_duration;
 /// The longest drain. The command decides when instances stop, and no deadline does so after its end.
 const NO_DEADLINE: Span = Span::seconds(30 * 24 * 3600);
 
+const SHARED_FILE_SYSTEMS: [&str; 7] = ["nfs", "cifs", "smb", "fuse.", "ceph", "9p", "virtiofs"];
 const EXIT_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
@@ -77,7 +78,8 @@ pub(super) async fn run(context: &Context, args: &Remove) -> Result<Reply, CliEr
     let connected = fleet.open(&run, &records, &Vec::from_iter(Some(roles).filter(|one| !one.is_down()))).await?;
     let host = connected.0.get(&roles.name);
     plan.change(&roles.name, format!("take the {} out of the cluster", roles.kind()));
-    if host.is_some() {
+    if let Some(host) = host {
+        plan.warnings.extend(local_backups(&client, host).await?);
         plan.change(&roles.name, "stop the service, and delete its identity; other files stay, also old copies of moved volumes");
     }
     let steps = async {
@@ -117,6 +119,23 @@ pub(super) async fn run(context: &Context, args: &Remove) -> Result<Reply, CliEr
     plan.run(&args.plan, steps).await
 }
 
+/// Warns about each target whose folder on this host has backups, and is no mount of a file server.
+async fn local_backups(client: &Client, host: &Host) -> Result<Vec<String>, CliError> {
+    let mut warnings = Vec::new();
+    for target in client.backup_targets().await.unwrap_or_default() {
+        let Some(path) = Some(&target.location).filter(|text| text.starts_with('/')) else { continue };
+        let script = format!("cd {} 2>/dev/null || exit 0; [ -z \"$(ls)\" ] || findmnt -n -o FSTYPE -T .", quote(path));
+        let found = host.ssh.run("cannot look for backups", &script).await?;
+        if !found.is_empty() && !SHARED_FILE_SYSTEMS.iter().any(|kind| found.contains(kind)) {
+            let (name, destination) = (&target.name, host.destination());
+            warnings.push(format!(
+                "{path} on {destination} has backups of the target '{name}', which the cluster loses; copy them first"
+            ));
+        }
+    }
+    Ok(warnings)
+}
+
 async fn name_for_ssh(host: Option<&Host>) -> Option<String> {
     host?.ssh.host_name().await
 }
@@ -143,7 +162,7 @@ async fn finish_earlier_run((run, fleet, records): (&Run, &Fleet, &Records), arg
             return Err(host.error(format!("this is '{}'", identity.name), format!("run: ring host remove {}", identity.name)));
         }
         // It can be a member that only restarts, or a host of the real cluster while the context is a drill.
-        Some(identity) if host.facts.runs_ring() || (is_node(identity) && !host.facts.has(Flag::Rejected)) => {
+        Some(identity) if host.facts.runs_ring() || (is_node(identity) && !host.facts.was_rejected()) => {
             let hint = format!(
                 "check the context; then run `systemctl restart {}` there, so that the cluster decides, and repeat this command",
                 identity.unit()

@@ -152,6 +152,9 @@ fn check_name(args: &Add, fleet: &Fleet, host: &Host) -> Result<(), CliError> {
             let hint = format!("if this host takes its place, add --replace {name}; otherwise add --name OTHER");
             Err(host.error(format!("the cluster has a host '{name}' that is down"), hint))
         }
+        (None, false) if args.name.is_some() => {
+            Err(host.error(format!("another host has the name '{name}'"), "choose another --name"))
+        }
         (Some(_), false) => Err(host.error(
             format!("'{name}' still runs"),
             format!("stop its instances with `ring node drain {name} --now`, copy its data, and switch it off"),
