@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ring_state::{ListedRoute, Problem, State, Subject, Symptom};
 use ring_types::ingress::{ClusterTraffic, RouteRates, SLOW_RESPONSE};
-use ring_types::{Name, ProblemKind, Span, SubjectKind, Timestamp};
+use ring_types::{Name, Probe, ProblemKind, Span, SubjectKind, Timestamp};
 
 use super::Pace;
 
@@ -171,13 +171,18 @@ fn errors(state: &State, route: &ListedRoute, streak: &Streak, is_recent: bool) 
     };
     let stopped = stopped_workers(state, &route.namespace);
     // The probe of a check can quote output, but that of a port cannot.
-    let has_no_check = state.deployment(route.deployment_id).is_some_and(|one| one.spec.health_checks.is_empty());
+    let only_ports = state
+        .deployment(route.deployment_id)
+        .is_some_and(|one| one.spec.health_checks.iter().all(|check| matches!(check.kind, Probe::Tcp { .. })));
     let unproven = state.live_instances_of(route.deployment_id).find_map(|one| one.health.as_ref()?.unproven.clone());
     let unproven = unproven.filter(|text| !text.is_empty()).map(|text| format!("{worker} runs, but {text}"));
-    let quotes_output = unproven.is_some() && !has_no_check;
+    let quotes_output = unproven.is_some() && !only_ports;
     let cause = route.problem.clone().or(unproven).unwrap_or_else(|| format!("{worker} {answer}{stopped}"));
     let next = if route.ready == 0 {
         format!("ring events {worker}")
+    } else if quotes_output {
+        // The alert omits that cause.
+        format!("ring status {worker}")
     } else if !is_recent {
         format!("ring logs {worker} --requests --tail 20")
     } else {

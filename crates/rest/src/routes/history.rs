@@ -132,10 +132,22 @@ fn crashes(state: &State, query: &UsageQuery) -> BTreeMap<(String, String), u32>
         let is_selected = query.namespaces.contains_key(namespace.as_str()) && (query.name.is_empty() || query.name == *name);
         if is_selected && matches!(entry.kind, TimelineKind::Exit | TimelineKind::MemoryKill) {
             let count = counts.entry((namespace.to_string(), name.clone())).or_default();
-            *count = count.saturating_add(entry.count);
+            *count =
+                count.saturating_add(share_within(entry.count, (entry.at.0, entry.last_at.0), &(query.since_ms..query.until_ms)));
         }
     }
     counts
+}
+
+/// An entry has only the first and the last time of its repetitions, so they count as evenly spread.
+fn share_within(count: u32, (first, last): (i64, i64), period: &std::ops::Range<i64>) -> u32 {
+    let steps = i128::from(count.saturating_sub(1));
+    let before = |time: i64| match time {
+        _ if time <= first => 0,
+        _ if time > last => count,
+        _ => (i128::from(time - first - 1) * steps / i128::from(last - first)) as u32 + 1,
+    };
+    before(period.end).saturating_sub(before(period.start))
 }
 
 fn point(sum: &UsagePoint) -> model::UsagePoint {
@@ -228,4 +240,16 @@ where
     }
     missing.sort_by(|a, b| a.node.cmp(&b.node));
     (answers, missing)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::share_within;
+
+    #[test]
+    fn a_period_gets_only_its_part_of_a_series_of_crashes() {
+        let periods = [0..100, 0..101, 100..300, 300..501, 500..900, 501..900, 0..900];
+        assert_eq!(periods.map(|period| share_within(5, (100, 500), &period)), [0, 1, 2, 3, 1, 0, 5]);
+        assert_eq!([0..100, 100..101].map(|period| share_within(1, (100, 100), &period)), [0, 1]);
+    }
 }

@@ -1,13 +1,13 @@
 //! `GET /events`: the timeline of the cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ring_api::errors::ErrorCode;
 use ring_api::model::TimelineEvent;
 use ring_api::problem::Problem;
 use ring_api::query::HistoryQuery;
-use ring_state::{State, Subject, TimelineEntry};
+use ring_state::{ListedRoute, State, Subject, TimelineEntry};
 use ring_types::{Feature, Name, SubjectKind, Timestamp};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
@@ -94,21 +94,26 @@ fn related(state: &State, query: &HistoryQuery) -> BTreeSet<Subject> {
     found
 }
 
-/// A deleted deployment no longer says which routes it had, so it gets those of its namespace that are gone too.
+/// A deleted deployment no longer says which routes it had, so it gets those of its namespace that are gone, or older than
+/// their present worker.
 fn former_routes(state: &State, query: &HistoryQuery) -> BTreeSet<Subject> {
-    let subjects = || state.timeline_since(Timestamp(i64::MIN)).map(|entry| &entry.subject);
-    let is_deleted = |subject: &&Subject| {
+    let entries = || state.timeline_since(Timestamp(i64::MIN));
+    let is_deleted = |subject: &Subject| {
         let names = subject.namespace.as_ref().zip(Name::new(&subject.name).ok());
         names.is_some_and(|(namespace, name)| state.deployment_named(namespace, &name).is_none_or(|one| one.deleting))
     };
-    let named = subjects().filter(|one| one.kind == SubjectKind::Deployment && query.names.contains(&one.name));
-    let namespaces: BTreeSet<_> = named.filter(is_deleted).map(|one| &one.namespace).collect();
+    let named = entries().filter(|one| one.subject.kind == SubjectKind::Deployment && query.names.contains(&one.subject.name));
+    let namespaces: BTreeSet<_> = named.filter(|one| is_deleted(&one.subject)).map(|one| &one.subject.namespace).collect();
     if namespaces.is_empty() {
         return BTreeSet::new();
     }
-    let present: BTreeSet<_> = state.route_list().into_iter().map(|route| route.name).collect();
-    subjects()
-        .filter(|one| one.kind == SubjectKind::Route && namespaces.contains(&one.namespace) && !present.contains(&one.name))
-        .cloned()
-        .collect()
+    let first_entry = |route: &ListedRoute| {
+        let owner = Subject::namespaced(SubjectKind::Deployment, &route.namespace, &route.deployment);
+        state.timeline_of(&owner).map(|one| one.at).min()
+    };
+    let owned_since: BTreeMap<_, _> = state.route_list().iter().map(|route| (route.name.clone(), first_entry(route))).collect();
+    let of_routes = entries().filter(|one| one.subject.kind == SubjectKind::Route && namespaces.contains(&one.subject.namespace));
+    let had_other_owner =
+        |one: &&Arc<TimelineEntry>| owned_since.get(&one.subject.name).is_none_or(|since| Some(one.at) < *since);
+    of_routes.filter(had_other_owner).map(|one| one.subject.clone()).collect()
 }
