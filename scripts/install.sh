@@ -225,7 +225,7 @@ describe_docker() {
 # Sets the variables of the service, so that the join uses the same directories.
 read_service_environment() {
     # Without HOME, the configuration directory is /etc/ring, as in the service.
-    unset HOME XDG_CONFIG_HOME
+    unset HOME XDG_CONFIG_HOME RING_CONFIG_DIR RING_CONFIG_FILE
     RING_DATA_DIR=/var/lib/ring
     if [ -r "$env_file" ]; then
         while IFS= read -r line || [ -n "$line" ]; do
@@ -273,6 +273,8 @@ main() {
     check_host
     if [ "$#" -gt 0 ]; then
         [ "$system" = Linux ] || die "$1: a node needs Linux. To install only the command line, omit $1"
+        # A joining host gets the key from the cluster.
+        [ "$1" != join ] || unset RING_SECRET_KEY
         read_service_environment
         check_not_joined
     fi

@@ -114,6 +114,7 @@ fn hosts_are_checked_first_and_an_interrupted_setup_continues() {
 fn the_local_command_joins_a_removed_host(operator: &Operator, all: &[Server]) {
     succeeds(operator, "host remove s3 --sudo-password-file password --yes");
     fails(operator, "host add ops@s3 --sudo-password-file password --new production --yes", "already has a cluster");
+    fails(operator, "host add root@s3 --replace s2 --yes", "the cluster loses its quorum without it");
     fails(operator, "host reboot --all --yes", "it loses its quorum when one restarts");
     let token = operator.ring.line("cluster token create --uses 1").unwrap().ok().unwrap();
     let join = format!("echo {token} | ring host install join {} --token-file - && systemctl is-active ring-agent", all[0].ip());

@@ -35,7 +35,7 @@ const EXIT_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
 pub(crate) struct Remove {
-    /// Name of the node or control node
+    /// Name of the node or control node; USER@ADDRESS cleans a host that has already left the cluster
     #[arg(value_name = "NAME", add = names(NamesOf::Nodes))]
     host: String,
     /// Continue although data cannot move, such as host folders or all data of a dead host; it stays on the host
@@ -81,6 +81,12 @@ pub(super) async fn run(context: &Context, args: &Remove) -> Result<Reply, CliEr
     if let Some(host) = host {
         plan.warnings.extend(local_backups(&client, host).await?);
         plan.change(&roles.name, "stop the service, and delete its identity; other files stay, also old copies of moved volumes");
+    } else {
+        let key = if roles.member.is_some() { ", the store and the secret key" } else { "" };
+        let name = &roles.name;
+        plan.warnings.push(format!(
+            "{name} is down, so it keeps its service, its identity{key}; later, run: ring host remove USER@ADDRESS"
+        ));
     }
     let steps = async {
         if let Some(host) = host {

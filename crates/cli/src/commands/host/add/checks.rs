@@ -155,6 +155,12 @@ fn check_name(args: &Add, fleet: &Fleet, host: &Host) -> Result<(), CliError> {
         (None, false) if args.name.is_some() => {
             Err(host.error(format!("another host has the name '{name}'"), "choose another --name"))
         }
+        (Some(_), false) if known.member.is_some() && fleet.members().count() < CONTROL_NODES => Err(host.error(
+            format!("'{name}' still runs, and the cluster loses its quorum without it"),
+            format!(
+                "do not switch it off; add this host with --role control in place of --replace, then run: ring host remove {name}"
+            ),
+        )),
         (Some(_), false) => Err(host.error(
             format!("'{name}' still runs"),
             format!("stop its instances with `ring node drain {name} --now`, copy its data, and switch it off"),
