@@ -81,7 +81,8 @@ impl RouteWatch {
                 inherited: None,
             };
             let streak = self.streaks.entry(rates.route.clone()).or_insert(new);
-            (streak.last_error, streak.is_hanging, streak.is_suspended, streak.inherited) = (now, is_hanging, false, None);
+            (streak.last_error, streak.is_hanging, streak.inherited) = (now, is_hanging, None);
+            streak.is_suspended &= self.down_at.contains_key(&rates.route);
             streak.peak_percent = streak.peak_percent.max(percent.min(100));
             let per_second = if is_hanging { rates.requests_per_second() } else { rates.errors_per_second() };
             // The rate itself stands for a whole window of errors.
@@ -132,6 +133,10 @@ impl RouteWatch {
             let Some(at) = self.down_at.get(route).copied() else { continue };
             let only_fails =
                 |rates: &RouteRates| rates.route == *route && rates.errors_per_hour >= rates.requests_per_hour.max(1);
+            // The route has had instances in between, so this is another outage.
+            if streak.is_suspended && now == at {
+                streak.since = now;
+            }
             streak.is_suspended = match now {
                 _ if now == at => false,
                 _ if now < at + REPORT_DELAY + REPORT_DELAY => true,

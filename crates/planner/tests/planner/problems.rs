@@ -230,6 +230,11 @@ fn a_route_without_responses_fails_and_errors_of_an_ended_outage_do_not() {
         []
     );
 
+    let mut again = RouteWatch::default();
+    let found = [(&starting, 0), (&world.state, 10), (&starting, 30), (&starting, 90)]
+        .map(|(state, seconds)| again.observe(state, &traffic, &[], at(seconds), Pace::default()));
+    assert_eq!(found[3][0].since, Some(at(30)), "an outage does not date from an earlier start");
+
     // One request in each window: too few for a new problem, but enough to continue that of the crashes.
     let mut rare = traffic;
     (rare.routes[0].requests_per_hour, rare.routes[0].errors_per_hour, rare.routes[0].p99_micros) = (120, 120, None);
