@@ -65,7 +65,7 @@ impl HostIngress {
     fn record(&self, period: &RoutePeriod, history: &UsageHistory) {
         let (owners, at_ms) = (self.owners.lock().unwrap_or_else(PoisonError::into_inner), ring_runtime::now().0);
         for (owner, counts) in period.routes.iter().filter_map(|counts| Some((owners.get(&counts.route)?, counts))) {
-            let (requests, errors, latency) = (counts.requests, counts.failed(), counts.latency.clone());
+            let (requests, errors, latency) = (counts.forwarded(), counts.failed(), counts.forwarded_latency());
             history.add(owner.clone(), &UsagePoint { at_ms, requests, errors, latency, ..UsagePoint::default() });
         }
     }

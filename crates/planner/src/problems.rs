@@ -11,7 +11,7 @@ use std::sync::Arc;
 use ring_state::{Release, State, Subject, Symptom, limits};
 use ring_types::{Kind, ProblemKind, ReleaseStatus, Span, SubjectKind, Timestamp, counted};
 
-pub use self::routes::RouteWatch;
+pub use self::routes::{RouteWatch, broken_routes};
 pub use self::tracker::Tracker;
 
 /// A failed job, update or release counts for this time, unless a user replaces it.
@@ -77,7 +77,8 @@ fn failed_releases(state: &State, now: Timestamp) -> Vec<Symptom> {
 /// Sorts by urgency, and replaces the symptoms above the limit by their number.
 pub fn ranked(mut symptoms: Vec<Symptom>) -> Vec<Symptom> {
     symptoms.sort_by_cached_key(|one| (!one.kind.is_critical(), one.is_covered, one.kind.alert_after().is_none(), one.key()));
-    symptoms.dedup_by(|later, earlier| (&later.subject, &later.part) == (&earlier.subject, &earlier.part));
+    let mut keys = std::collections::BTreeSet::new();
+    symptoms.retain(|one| keys.insert(one.key()));
     if symptoms.len() > limits::PROBLEMS {
         let rest = symptoms.split_off(limits::PROBLEMS);
         let summary = format!("has {}", counted(rest.len(), "further problem"));

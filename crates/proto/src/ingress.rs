@@ -44,7 +44,7 @@ message! {
     Backend => Backend { instance, address, protocol, proxy_protocol, tls }
     ServedCertificate => ServedCertificate { host, pem }
     IngressStatus => IngressStatus { listening, problems, connections, routes, log_dropped_at }
-    RouteMetrics => RouteMetrics { route, requests, responses, errors, active, latency, latency_micros, abandoned }
+    RouteMetrics => RouteMetrics { route, requests, responses, errors, active, latency, latency_micros, abandoned, local }
     TrafficReport => TrafficReport { canaries, period }
     CanaryCounts => CanaryCounts { deployment, series, stable, canary }
     Outcomes => Outcomes { answered, server_errors, failed_connections }
@@ -54,7 +54,7 @@ message! {
     Observation => CanaryObservation { since, total, recent, silent }
     Comparison => VersionComparison { canary, previous }
     Counts => VersionCounts { requests, errors }
-    RouteRates => RouteRates { route, requests_per_hour, errors_per_hour, p50_micros, p99_micros }
+    RouteRates => RouteRates { route, requests_per_hour, errors_per_hour, local_per_hour, p50_micros, p99_micros }
 }
 
 /// A view has the rules beside the route, because they come from several versions.

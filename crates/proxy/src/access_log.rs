@@ -205,7 +205,7 @@ impl LogBuffer {
         field(line, "bytes_out", exchange.download.bytes.get());
         let user_agent = request.and_then(|request| Some(String::from_utf8_lossy(request.user_agent.as_ref()?.as_bytes())));
         field(line, "user_agent", user_agent.as_deref().map(short));
-        field(line, "error", exchange.failure.get().map(crate::answer::Failure::message));
+        field(line, "error", exchange.error());
         line.extend_from_slice(b"}\n");
         self.batch.lines += 1;
         if line.len() >= LOG_BATCH_BYTES {

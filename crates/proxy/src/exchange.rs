@@ -91,8 +91,15 @@ impl Exchange {
 
     pub(crate) fn respond(&self, status: StatusCode) {
         self.status.set(Some(status));
-        self.counters().respond(status, self.started.elapsed());
+        self.counters().respond(status, self.started.elapsed(), self.sends.get() == 0);
         self.count(if status.is_server_error() { Outcome::ServerError } else { Outcome::Answered });
+    }
+
+    /// The failure for the access log. A client that waited in vain for an instance is not the cause.
+    pub(crate) fn error(&self) -> Option<&'static str> {
+        let failure = self.failure.get()?;
+        let is_unserved = failure == Failure::Cancelled && self.sends.get() == 0 && self.target.get().is_some();
+        Some(if is_unserved { "the client left, because no instance accepted a connection in time" } else { failure.message() })
     }
 
     /// During an upload, the client can be the slow side.

@@ -13,6 +13,7 @@ pub(crate) struct Counters {
     ended: AtomicU64,
     errors: AtomicU64,
     abandoned: AtomicU64,
+    local: AtomicU64,
     responses: [AtomicU64; 5],
     latency: [AtomicU64; LATENCY_BUCKETS.len() + 1],
     latency_micros: AtomicU64,
@@ -25,7 +26,10 @@ impl Counters {
         self.started.fetch_add(1, Relaxed);
     }
 
-    pub(crate) fn respond(&self, status: StatusCode, latency: Duration) {
+    pub(crate) fn respond(&self, status: StatusCode, latency: Duration, is_local: bool) {
+        if is_local && !status.is_server_error() {
+            self.local.fetch_add(1, Relaxed);
+        }
         self.responses[usize::from(status.as_u16() / 100).clamp(1, 5) - 1].fetch_add(1, Relaxed);
         let seconds = latency.as_secs_f64();
         self.latency[LATENCY_BUCKETS.iter().take_while(|bound| seconds > **bound).count()].fetch_add(1, Relaxed);
@@ -56,6 +60,7 @@ impl Counters {
             latency: self.latency.iter().map(read).collect(),
             latency_micros: read(&self.latency_micros),
             abandoned: read(&self.abandoned),
+            local: read(&self.local),
         })
     }
 
@@ -78,6 +83,7 @@ impl Counters {
             latency: growth(&now.latency, &reported.latency),
             latency_micros: now.latency_micros.saturating_sub(reported.latency_micros),
             abandoned: now.abandoned.saturating_sub(reported.abandoned),
+            local: now.local.saturating_sub(reported.local),
         };
         *reported = now;
         Some(period)

@@ -56,7 +56,7 @@ problems! {
     RouteErrors = "route_errors", true, Some(2), Traffic;
     /// Some requests of a route take seconds, which can be intended.
     RouteSlow = "route_slow", false, None, Traffic;
-    /// A route has a conflict, or lacks a secret or an ingress node.
+    /// A route has a conflict, or lacks a secret.
     RouteBroken = "route_broken", false, Some(15), Survey;
     /// A host has no valid certificate.
     CertificateInvalid = "certificate_invalid", true, Some(2), Survey;
@@ -78,7 +78,7 @@ problems! {
     NodeOverloaded = "node_overloaded", false, Some(10), Load;
     /// A control node does not answer the leader.
     ControlNodeDown = "control_node_down", true, Some(2), Raft;
-    /// An ingress node serves no requests.
+    /// An ingress node serves no requests, or a route has no ingress node.
     IngressDown = "ingress_down", true, Some(2), Survey;
     /// An ingress node reports a fault, such as an occupied port.
     IngressFault = "ingress_fault", false, Some(15), Survey;

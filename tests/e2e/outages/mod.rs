@@ -77,6 +77,7 @@ fn count_requests_of_two_ingress_nodes(site: &Site) {
         let all = found("")?.lines().count() as u64;
         ensure!((failed.lines().count(), slow.matches("/report").count()) == (100, 10) && all >= 1000, "{failed}{slow}");
         ensure!(EDGES.iter().all(|edge| slow.matches(&format!("-> ingress {edge} -> web/")).count() == 5), "{slow}");
+        ensure!(found("--grep 'GET count.test/report '")? == slow);
         let usage = site.net.cluster.cli().json(["top", "count/web", "--since", "1h", "-o", "json"])?;
         let total = &usage["series"][0]["total"];
         ensure!(total["requests"] == all && total["errors"] == 100, "{all}: {usage}");
@@ -109,6 +110,8 @@ fn status_and_events_reveal_the_cause_of_each_outage() {
         for (name, head, _, texts, _) in OUTAGES {
             wait_revealed(name, texts, || with_next_step(&site, &problem(&site, head)?));
         }
+        let check = |name: &str| site.net.cluster.cli().run(["status", name, "--check"]).unwrap().code;
+        assert_eq!(["crash/web", "shop/web", "count/web"].map(check), [1, 1, 0].map(Some));
     });
     site.repair_all().unwrap();
     for (name, head, filter, _, texts) in OUTAGES {

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use memchr::memmem::Finder;
+use regex::Regex;
 use ring_proto::agent::v1::{FoundRequests, RequestSearch};
 use ring_types::Timestamp;
 use rustix::fs::{Mode, OFlags};
@@ -30,6 +31,22 @@ struct Line<'a> {
     error: Option<IgnoredAny>,
 }
 
+/// The fields that a pattern searches. They need copies, so they are read only for a line that passes the other filters.
+#[derive(Deserialize)]
+struct Target {
+    method: Option<String>,
+    host: Option<String>,
+    path: Option<String>,
+    client: Option<String>,
+}
+
+fn has_match(line: &[u8], pattern: &Regex) -> bool {
+    serde_json::from_slice(line).is_ok_and(|Target { method, host, path, client }| {
+        let [method, host, path, client] = [method, host, path, client].map(Option::unwrap_or_default);
+        pattern.is_match(&format!("{method} {host}{path} {client}"))
+    })
+}
+
 impl Line<'_> {
     fn matches(&self, search: &RequestSearch) -> bool {
         self.namespace == Some(search.namespace.as_str())
@@ -49,6 +66,7 @@ pub(crate) fn search(paths: &[PathBuf], search: &RequestSearch) -> Result<FoundR
     if paths.is_empty() {
         return Err("its access log is switched off: set `access_log = true` for the ingress in its configuration".to_owned());
     }
+    let pattern = search.pattern.as_deref().map(Regex::new).transpose().map_err(|error| error.to_string())?;
     // After a rotation between the two, the newest file is open twice.
     let mut files = paths.iter().filter_map(|path| open(path).transpose()).collect::<io::Result<Vec<_>>>().map_err(describe)?;
     let is_rotated = files.len() == paths.len();
@@ -63,7 +81,7 @@ pub(crate) fn search(paths: &[PathBuf], search: &RequestSearch) -> Result<FoundR
                 (needs_start || finder.find(&text).is_some()).then(|| serde_json::from_slice::<Line<'_>>(&text).ok()).flatten();
             if let Some(line) = line {
                 found.kept_since_ms = found.kept_since_ms.or(is_rotated.then_some(line.time.0));
-                if line.matches(search) {
+                if line.matches(search) && pattern.as_ref().is_none_or(|pattern| has_match(&text, pattern)) {
                     let matched = String::from_utf8_lossy(&text).into_owned();
                     (found.matches, bytes) = (found.matches + 1, bytes + matched.len());
                     kept.push_back(matched);

@@ -107,6 +107,8 @@ fn a_search_covers_both_files_and_only_its_namespace() {
     assert_eq!(search(RequestSearch { lowest_status: Some(500), highest_status: Some(599), ..all.clone() }).matches, 100);
     assert_eq!(search(RequestSearch { lowest_status: Some(499), or_broken: true, ..all.clone() }).matches, 110);
     assert_eq!(search(RequestSearch { deployments: vec!["db".into()], ..all.clone() }).matches, 0);
+    let matching = |pattern: &str| search(RequestSearch { pattern: Some(pattern.to_owned()), ..all.clone() }).matches;
+    assert_eq!((matching("web"), matching("^ /.namespace")), (0, 500), "a pattern searches only the request");
     let last = search(RequestSearch { limit: 1, ..all });
     assert_eq!((last.matches, last.lines, last.kept_since_ms), (500, vec![line(998)], Some(START)));
 }

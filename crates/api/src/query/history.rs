@@ -34,6 +34,8 @@ pub struct HistoryQuery {
     pub slower: Option<Span>,
     /// Only requests with such a status.
     pub status: Option<StatusRange>,
+    /// Only requests whose text `METHOD HOST/PATH CLIENT` contains a match of this regular expression.
+    pub grep: Option<String>,
 }
 
 impl HistoryQuery {
@@ -54,6 +56,7 @@ impl HistoryQuery {
             points: flag(query, "points")?,
             slower: parse_query_value(query, "slower")?,
             status: parse_query_value(query, "status")?,
+            grep: value(query, "grep"),
         };
         if parsed.since.zip(parsed.until).is_some_and(|(since, until)| until <= since) {
             return Err(QueryError { key: "until".to_owned(), reason: "it must be later than since".to_owned() });
@@ -74,6 +77,7 @@ impl HistoryQuery {
             ("points", self.points.then(|| "true".to_owned())),
             ("slower", self.slower.map(|span| span.to_string())),
             ("status", self.status.map(|range| range.to_string())),
+            ("grep", self.grep.clone()),
         ];
         let present = single.into_iter().filter_map(|(key, value)| Some((key, value?)));
         let names = self.names.iter().map(|name| ("name", name.clone()));

@@ -68,9 +68,16 @@ pub(super) async fn namespace_warnings(client: &Client, namespace: Option<&str>)
 /// Explains an empty result by a mistyped name. A deleted object can have a past, so an unknown name is no error.
 pub(super) async fn unknown_names(client: &Client, query: &HistoryQuery) -> Vec<String> {
     let mut warnings = namespace_warnings(client, query.namespace.as_deref()).await;
+    if let (Some("node"), [name], false) = (query.namespace.as_deref(), query.names.as_slice(), warnings.is_empty()) {
+        return vec![format!("'node/{name}' names a deployment here; for the node, run: ring events --node {name}")];
+    }
     for name in query.names.iter().take(if warnings.is_empty() { usize::MAX } else { 0 }) {
         if find_in(client, query.namespace.as_deref(), name).await.is_err_and(|error| error.exit() == Exit::NotFound) {
-            warnings.push(format!("no deployment has the name '{name}' now; see: ring deployment list"));
+            let routes = client.routes(query.namespace.as_deref()).await.unwrap_or_default();
+            warnings.push(match routes.iter().find(|one| one.host.as_ref() == Some(name)) {
+                Some(one) => format!("'{name}' is a route: name its deployment, {}/{}", one.namespace, one.deployment),
+                None => format!("no deployment has the name '{name}' now; see: ring deployment list"),
+            });
         }
     }
     if let Some(node) = &query.node

@@ -1,7 +1,7 @@
 //! `ring status`: the problems and the health of the cluster, or the state of one deployment.
 
 use clap::Args;
-use ring_api::client::Client;
+use ring_api::client::{Client, ClientError};
 use ring_api::model::{Deployment, DeploymentDetails, ListedRoute, OpenProblem, Subject};
 use ring_types::{SubjectKind, VolumeKind};
 
@@ -22,8 +22,8 @@ pub(crate) struct StatusArgs {
     deployment: Option<String>,
     #[command(flatten)]
     scope: NamespaceArg,
-    /// Exit with 1 if the cluster has a critical problem or no quorum; -n omits the problems of other namespaces
-    #[arg(long, conflicts_with = "deployment")]
+    /// Exit with 1 if the cluster has a critical problem or no quorum; -n and NAME omit the other problems
+    #[arg(long)]
     check: bool,
     #[command(flatten)]
     output: OutputArgs,
@@ -41,21 +41,32 @@ pub(crate) async fn run(client: &Client, args: StatusArgs) -> Result<Reply, CliE
         return Ok(cluster::status(client, format, namespace, args.check).await?.warn(warnings));
     };
     let details = lookup::find_details(client, namespace, name).await?;
-    if format != Format::Table {
+    if format != Format::Table && !args.check {
         return inspect::show(client, details, format).await;
     }
     let deployment = &details.deployment;
-    // An older control node has no list, and the deployment has its own message.
-    let mut problems = client.problems(Some(&deployment.namespace)).await.unwrap_or_default();
-    let routes =
-        if problems.is_empty() { Vec::new() } else { client.routes(Some(&deployment.namespace)).await.unwrap_or_default() };
-    problems.retain(|one| concerns(&one.subject, deployment, &routes));
+    let mut problems = match own_problems(client, deployment).await {
+        Err(error) if args.check => return Err(past::or_too_old(error)),
+        // An older control node has no list, and the deployment has its own message.
+        found => found.unwrap_or_default(),
+    };
+    let exit = u8::from(args.check && problems.iter().any(|one| one.critical));
+    if format != Format::Table {
+        return Ok(inspect::show(client, details, format).await?.exit(exit));
+    }
     let (own, name) = (format!("ring status {}", deployment.full_name()), deployment.full_name());
     for problem in problems.iter_mut().filter(|one| one.next_step == own) {
         problem.next_step = format!("ring deployment events {name}");
     }
     let (canary, warning) = inspect::canary(client, &details).await;
-    Ok(Reply::view(ShortView { details, canary, problems }, format).warn(warning))
+    Ok(Reply::view(ShortView { details, canary, problems }, format).warn(warning).exit(exit))
+}
+
+async fn own_problems(client: &Client, deployment: &Deployment) -> Result<Vec<OpenProblem>, ClientError> {
+    let mut problems = client.problems(Some(&deployment.namespace)).await?;
+    let routes = if problems.is_empty() { Vec::new() } else { client.routes(Some(&deployment.namespace)).await? };
+    problems.retain(|one| concerns(&one.subject, deployment, &routes));
+    Ok(problems)
 }
 
 /// The subject is the deployment, or one of its routes, certificates or volumes.

@@ -142,7 +142,7 @@ pub(crate) async fn run(context: &Context, command: WebhookCommand) -> Result<Re
             match test(&client, webhook.id).await? {
                 None => Ok(Reply::line(format!("{} has accepted a test event", webhook.url))),
                 Some(error) => Err(CliError::failed(
-                    format!("the test event did not reach {}: {error}", webhook.url),
+                    format!("{} has not accepted the test event: {error}", webhook.url),
                     format!("see: ring webhook deliveries {}", webhook.id),
                 )),
             }
@@ -191,7 +191,7 @@ async fn create(client: &Client, args: Create) -> Result<Reply, CliError> {
     // A wrong address would otherwise show only when an alert is missing.
     if let Some(error) = test(client, created.id).await? {
         client.delete_webhook(created.id).await?;
-        let message = format!("no webhook was created, because the test did not reach {}: {error}", created.url);
+        let message = format!("no webhook was created, because {} has not accepted the test: {error}", created.url);
         return Err(CliError::failed(message, "check the address and --format"));
     }
     let mut open =
@@ -205,7 +205,13 @@ async fn create(client: &Client, args: Create) -> Result<Reply, CliError> {
             counted(open.len(), "problem")
         )
     });
-    Ok(Reply::line(format!("{message}; it has accepted a test")).warn(earlier))
+    // The list shows only the host of a chat, so the addresses cannot be compared.
+    let mut others = client.webhooks_with_details().await.unwrap_or_default().into_iter();
+    let twin = others.find(|one| one.webhook.id != created.id && one.webhook.url == created.url && one.format == request.format).map(|one| {
+        let id = one.webhook.id;
+        format!("webhook {id} has the same host; if it has the same address, each message arrives twice until you run: ring webhook delete {id}")
+    });
+    Ok(Reply::line(format!("{message}; it has accepted a test")).warn(earlier).warn(twin))
 }
 
 async fn redeliver(client: &Client, args: Redeliver) -> Result<Reply, CliError> {

@@ -37,6 +37,7 @@ impl Periods {
 struct Hourly {
     requests: f64,
     errors: f64,
+    local: f64,
     latency: [f64; LATENCY_BUCKETS.len() + 1],
 }
 
@@ -44,8 +45,9 @@ impl Hourly {
     fn add(&mut self, counts: &RouteMetrics, factor: f64) {
         self.requests += counts.requests as f64 * factor;
         self.errors += counts.failed() as f64 * factor;
-        for (sum, count) in self.latency.iter_mut().zip(&counts.latency) {
-            *sum += *count as f64 * factor;
+        self.local += counts.local as f64 * factor;
+        for (sum, count) in self.latency.iter_mut().zip(counts.forwarded_latency()) {
+            *sum += count as f64 * factor;
         }
     }
 }
@@ -64,6 +66,7 @@ pub(super) fn sum<'a>(nodes: impl Iterator<Item = &'a Periods>, now: Instant) ->
         route: route.to_owned(),
         requests_per_hour: hourly.requests.round() as u64,
         errors_per_hour: hourly.errors.round() as u64,
+        local_per_hour: hourly.local.round() as u64,
         p50_micros: latency_quantile_micros(&hourly.latency, 0.5),
         p99_micros: latency_quantile_micros(&hourly.latency, 0.99),
     });

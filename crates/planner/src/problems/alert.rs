@@ -10,7 +10,9 @@ pub(super) fn opened(state: &State, symptom: &Symptom, since: Timestamp) -> Stri
     let label = if kind.is_critical() { "DOWN" } else { "WARN" };
     let head = format!("{label} {subject} {summary}, since {}", since.whole_seconds());
     // A line break in a cause could imitate a second alert.
-    let cause = (!cause.is_empty() && !symptom.quotes_output).then(|| cause.split_whitespace().collect::<Vec<_>>().join(" "));
+    let cause =
+        if symptom.quotes_output && !cause.is_empty() { "see ring status, because it can quote a program" } else { cause };
+    let cause = (!cause.is_empty()).then(|| cause.split_whitespace().collect::<Vec<_>>().join(" "));
     let release = release_before(state, subject, since).map(|release| {
         format!("release {} of '{}' started {} earlier", release.number, release.name, rounded(since.since(release.created_at)))
     });
@@ -35,11 +37,11 @@ pub(super) fn resolved(state: &State, problem: &Problem, ended_at: Timestamp) ->
     if !is_repaired && ended_at >= problem.since + FAILURE_AGE {
         String::new()
     } else if is_gone(state, subject, names.as_ref()) {
-        format!("ENDED {subject} was stopped or removed after {lasted}; the problem was: {summary}")
+        format!("ENDED {subject} was stopped or removed after {lasted}; the problem was: {subject} {summary}")
     } else if !is_repaired {
-        format!("ENDED {subject} was changed again after {lasted}; the problem was: {summary}")
+        format!("ENDED {subject} was changed again after {lasted}; the problem was: {subject} {summary}")
     } else {
-        format!("OK {subject} has recovered after {lasted}; the problem was: {summary}")
+        format!("OK {subject} has recovered after {lasted}; the problem was: {subject} {summary}")
     }
 }
 

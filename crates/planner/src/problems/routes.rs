@@ -1,4 +1,4 @@
-//! Finds routes with failing or slow requests in the counts of the ingress nodes.
+//! The symptoms of routes: failing or slow requests in the counts of the ingress nodes, and faults in the state.
 
 use std::collections::BTreeMap;
 
@@ -8,6 +8,8 @@ use ring_types::{Name, Probe, ProblemKind, Span, SubjectKind, Timestamp};
 
 use super::Pace;
 
+/// A route that is broken, and therefore fails, has one problem.
+const PART: &str = "requests";
 const MIN_ERROR_PERCENT: u64 = 5;
 const MIN_ERRORS: f64 = 10.0;
 const SLOW_MICROS: u64 = SLOW_RESPONSE.as_micros() as u64;
@@ -64,9 +66,9 @@ impl RouteWatch {
         pace: Pace,
     ) -> Vec<Symptom> {
         let elapsed = self.observed_at.replace(now).map_or(Span::ZERO, |at| now.since(at));
-        for rates in traffic.routes.iter().filter(|rates| rates.requests_per_hour > 0) {
+        for rates in traffic.routes.iter().filter(|rates| rates.forwarded_per_hour() > 0) {
             let is_hanging = rates.p50_micros.is_none() && !rates.is_tcp();
-            let percent = if is_hanging { 100 } else { rates.errors_per_hour.saturating_mul(100) / rates.requests_per_hour };
+            let percent = if is_hanging { 100 } else { rates.errors_per_hour.saturating_mul(100) / rates.forwarded_per_hour() };
             if percent < MIN_ERROR_PERCENT {
                 self.streaks.remove(&rates.route);
                 continue;
@@ -84,7 +86,7 @@ impl RouteWatch {
             (streak.last_error, streak.is_hanging, streak.inherited) = (now, is_hanging, None);
             streak.is_suspended &= self.down_at.contains_key(&rates.route);
             streak.peak_percent = streak.peak_percent.max(percent.min(100));
-            let per_second = if is_hanging { rates.requests_per_second() } else { rates.errors_per_second() };
+            let per_second = if is_hanging { rates.forwarded_per_hour() } else { rates.errors_per_hour } as f64 / 3600.0;
             // The rate itself stands for a whole window of errors.
             streak.errors = (streak.errors + per_second * elapsed.duration().as_secs_f64())
                 .max(per_second * traffic.span.duration().as_secs_f64());
@@ -108,7 +110,7 @@ impl RouteWatch {
                     state.deployment(route.deployment_id).is_some_and(|one| one.stopped || one.desired_replicas() == 0);
                 let is_down = down.contains(&&worker(route));
                 let is_starting = route.ready == 0 && !is_down && !is_stopped && now < streak.since + pace.minutes(1);
-                let found = streak.inherited.clone().unwrap_or_else(|| errors(state, route, streak, is_recent(streak)));
+                let found = streak.inherited.clone().unwrap_or_else(|| errors(state, route, streak, is_recent(streak), is_down));
                 (!is_starting).then_some(Symptom { is_covered: is_down, ..found })
             },
         );
@@ -132,7 +134,7 @@ impl RouteWatch {
         for (route, streak) in &mut self.streaks {
             let Some(at) = self.down_at.get(route).copied() else { continue };
             let only_fails =
-                |rates: &RouteRates| rates.route == *route && rates.errors_per_hour >= rates.requests_per_hour.max(1);
+                |rates: &RouteRates| rates.route == *route && rates.errors_per_hour >= rates.forwarded_per_hour().max(1);
             // The route has had instances in between, so this is another outage.
             if streak.is_suspended && now == at {
                 streak.since = now;
@@ -148,6 +150,23 @@ impl RouteWatch {
     }
 }
 
+/// The routes that cannot be served as their manifests say, whether they have requests or not.
+pub fn broken_routes(state: &State) -> Vec<Symptom> {
+    let has_ingress = state.ingress_nodes().next().is_some();
+    let symptom = |route: ListedRoute| {
+        let is_wanted = state.deployment(route.deployment_id).is_some_and(|one| !one.stopped && one.desired_replicas() > 0);
+        // Labels can be meant for a proxy of the user.
+        let (kind, summary) = if !has_ingress && is_wanted && !route.from_labels {
+            (ProblemKind::IngressDown, "serves no requests")
+        } else {
+            (ProblemKind::RouteBroken, "is not served as its manifest says")
+        };
+        let (subject, next) = (subject(&route), format!("ring route list -n {}", route.namespace));
+        Some(Symptom { part: PART.to_owned(), ..Symptom::new(kind, subject, summary, route.problem?, next) })
+    };
+    state.route_list().into_iter().filter_map(symptom).collect()
+}
+
 /// Whether a route of the worker has one of these symptoms.
 pub(super) fn has_failing_route<'a>(state: &State, worker: &Subject, mut symptoms: impl Iterator<Item = &'a Symptom>) -> bool {
     let names = worker.namespace.as_ref().filter(|_| worker.kind == SubjectKind::Deployment).zip(Name::new(&worker.name).ok());
@@ -155,7 +174,7 @@ pub(super) fn has_failing_route<'a>(state: &State, worker: &Subject, mut symptom
     let is_own = |route: &Subject| {
         route.namespace == worker.namespace && found.spec.routes.iter().any(|own| own.key().to_string() == route.name)
     };
-    symptoms.any(|one| one.kind == ProblemKind::RouteErrors && is_own(&one.subject))
+    symptoms.any(|one| one.kind.is_critical() && one.subject.kind == SubjectKind::Route && is_own(&one.subject))
 }
 
 /// Of two claims for a route, the loser has a problem and no instances.
@@ -165,11 +184,12 @@ fn owners(state: &State) -> BTreeMap<String, ListedRoute> {
     all.into_iter().filter(|listed| listed.route.is_some()).map(|listed| (listed.name.clone(), listed)).collect()
 }
 
-fn errors(state: &State, route: &ListedRoute, streak: &Streak, is_recent: bool) -> Symptom {
+fn errors(state: &State, route: &ListedRoute, streak: &Streak, is_recent: bool, is_down: bool) -> Symptom {
     let worker = worker(route);
     let answer = match route.ready {
         0 if state.deployment(route.deployment_id).is_some_and(|one| one.desired_replicas() == 0) => "is stopped or scaled to 0",
         0 => "has no ready instance",
+        _ if is_down => "has no ready instance",
         _ if !is_recent => "is ready, but its last requests have failed, and none has followed",
         _ if streak.is_hanging => "is ready, but sends no response",
         _ => "is ready, but its requests fail",
@@ -185,7 +205,7 @@ fn errors(state: &State, route: &ListedRoute, streak: &Streak, is_recent: bool) 
     let cause = route.problem.clone().or(unproven).unwrap_or_else(|| format!("{worker} {answer}{stopped}"));
     let next = if route.ready == 0 {
         format!("ring events {worker}")
-    } else if quotes_output {
+    } else if quotes_output || is_down {
         // The alert omits that cause.
         format!("ring status {worker}")
     } else if !is_recent {
@@ -195,7 +215,7 @@ fn errors(state: &State, route: &ListedRoute, streak: &Streak, is_recent: bool) 
     };
     let summary = format!("fails up to {} % of its requests", streak.peak_percent);
     let found = Symptom::new(ProblemKind::RouteErrors, subject(route), summary, cause, next);
-    Symptom { since: Some(streak.since), quotes_output, ..found }
+    Symptom { part: PART.to_owned(), since: Some(streak.since), quotes_output, ..found }
 }
 
 /// A stopped database is no problem by itself, but the likely cause of errors beside it.

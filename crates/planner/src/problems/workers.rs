@@ -120,7 +120,7 @@ impl Facts<'_> {
             0 if is_lacking => (ProblemKind::WorkerDown, format!("has 0 of {} ready", counted(desired, "instance"))),
             _ if loops => (ProblemKind::WorkerDown, "crashes after each start".to_owned()),
             _ if is_lacking => (ProblemKind::WorkerDegraded, format!("has {ready} of {} ready", counted(desired, "instance"))),
-            _ if failing.is_some() => (ProblemKind::WorkerDegraded, "fails a health check".to_owned()),
+            _ if failing.is_some() => (ProblemKind::WorkerDegraded, "is unhealthy".to_owned()),
             _ => return None,
         };
         let crashed = self.describe_crashes().filter(|_| loops || cause(version) == Some(Cause::Crashing));

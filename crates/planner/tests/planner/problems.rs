@@ -1,6 +1,6 @@
 //! Tests problems and the timeline with the real delays.
 
-use ring_planner::problems::{Pace, RouteWatch, Tracker, of_workloads, ranked};
+use ring_planner::problems::{Pace, RouteWatch, Tracker, broken_routes, of_workloads, ranked};
 use ring_state::{Command, ProblemChange, ProblemCommand, Subject, Symptom, limits};
 use ring_types::ingress::{ClusterTraffic, RouteDefinition, RouteRates, RouteTls};
 use ring_types::{
@@ -199,7 +199,8 @@ fn a_route_without_responses_fails_and_errors_of_an_ended_outage_do_not() {
     let route = world.state.route_list().remove(0).name;
     let mut watch = RouteWatch::default();
     let mut observe = |seconds: u64, errors_per_hour, p50_micros, down: &[&Subject]| {
-        let rates = RouteRates { route: route.clone(), requests_per_hour: 7200, errors_per_hour, p50_micros, p99_micros: None };
+        let rates =
+            RouteRates { route: route.clone(), requests_per_hour: 7200, errors_per_hour, p50_micros, ..RouteRates::default() };
         let traffic = ClusterTraffic { span: Span::seconds(30), routes: vec![rates], ..ClusterTraffic::default() };
         let found = watch.observe(&world.state, &traffic, down, world.now + Span::seconds(seconds), Pace::default());
         found.into_iter().map(|one| (one.kind, one.is_covered)).collect::<Vec<_>>()
@@ -216,8 +217,14 @@ fn a_route_without_responses_fails_and_errors_of_an_ended_outage_do_not() {
         night.len() == 1 && night[0].next_step.ends_with("--requests --tail 20"),
         "only a good request is a recovery: {night:?}"
     );
-    let rates =
-        RouteRates { route, requests_per_hour: 7200, errors_per_hour: 7200, p50_micros: Some(9), p99_micros: Some(5_000_000) };
+    let rates = RouteRates {
+        route,
+        requests_per_hour: 7200,
+        errors_per_hour: 7200,
+        local_per_hour: 0,
+        p50_micros: Some(9),
+        p99_micros: Some(5_000_000),
+    };
     let (traffic, mut watch) =
         (ClusterTraffic { span: Span::seconds(30), routes: vec![rates], ..ClusterTraffic::default() }, RouteWatch::default());
     let counts = [(&starting, 0), (&starting, 50), (&starting, 60), (&world.state, 62)]
@@ -331,4 +338,44 @@ fn a_subject_that_is_gone_has_not_recovered() {
     watched.measured.clear();
     watched.run(300, |_| {});
     assert_eq!(watched.labels()[4..], ["ENDED"; 4], "{:#?}", watched.messages);
+}
+
+fn with_site() -> (World, DeploymentId) {
+    let mut world = World::current(2);
+    let site =
+        RouteDefinition { host: "shop.example.com".to_owned(), port: 80, tls: RouteTls::Off, ..RouteDefinition::default() };
+    let id = world.create(Specification { routes: vec![site], ..worker("web", 1) });
+    crate::releases::run(&mut world, 20);
+    (world, id)
+}
+
+#[test]
+fn requests_that_the_ingress_rejects_neither_hide_nor_cause_nor_end_an_outage() {
+    let (world, _) = with_site();
+    let (route, mut watch) = (world.state.route_list().remove(0).name, RouteWatch::default());
+    let mut observe = |seconds, forwarded: u64, errors_per_hour| {
+        let (requests_per_hour, local_per_hour, p50_micros) = (forwarded + 1_000_000, 1_000_000, (forwarded > 0).then_some(9));
+        let rates =
+            RouteRates { route: route.clone(), requests_per_hour, errors_per_hour, local_per_hour, p50_micros, p99_micros: None };
+        let traffic = ClusterTraffic { span: Span::seconds(30), routes: vec![rates], ..ClusterTraffic::default() };
+        watch.observe(&world.state, &traffic, &[], world.now + Span::seconds(seconds), Pace::default())
+    };
+    assert_eq!(observe(0, 0, 0), []);
+    assert_eq!(observe(30, 7200, 7200)[0].summary, "fails up to 100 % of its requests");
+    assert_eq!(observe(60, 0, 0).len(), 1);
+    assert_eq!(observe(90, 7200, 0), []);
+}
+
+#[test]
+fn a_route_without_an_ingress_node_is_down_and_has_one_problem() {
+    let (world, id) = with_site();
+    let broken = broken_routes(&world.state);
+    assert!(broken.len() == 1 && broken[0].kind.is_critical() && broken[0].cause.contains("ring ingress enable"), "{broken:?}");
+    let route = broken[0].subject.name.clone();
+    let rates = RouteRates { route, requests_per_hour: 7200, errors_per_hour: 7200, ..RouteRates::default() };
+    let traffic = ClusterTraffic { span: Span::seconds(30), routes: vec![rates], ..ClusterTraffic::default() };
+    let web = Subject::of(&world.deployment(id));
+    let failing = RouteWatch::default().observe(&world.state, &traffic, &[&web], world.now, Pace::default());
+    assert_eq!(failing[0].next_step, "ring status ns/web", "a worker that is down explains its route");
+    assert_eq!(ranked([failing, broken.clone()].concat()), broken);
 }

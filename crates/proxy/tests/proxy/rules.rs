@@ -64,6 +64,8 @@ async fn a_client_must_be_in_the_list_of_each_version() {
     ] {
         assert_eq!(get(&lab, "/", &from(client)).await.word(), status, "{client}");
     }
+    let counts = lab.proxy.status().routes.remove(0);
+    assert_eq!((counts.requests, counts.forwarded(), counts.forwarded_latency().iter().sum()), (10, 4, 4_u64));
 }
 
 #[tokio::test]

@@ -35,7 +35,7 @@ pub(super) fn control_nodes(app: &App, state: &State) -> Vec<Symptom> {
 /// Routes, certificates, ingress nodes and stored images. None after an internal error.
 pub(super) async fn survey(app: &App, state: &State) -> Option<Vec<Symptom>> {
     let listed = state.clone();
-    let mut found = tokio::task::spawn_blocking(move || routes(&listed)).await.ok()?;
+    let mut found = tokio::task::spawn_blocking(move || ring_planner::problems::broken_routes(&listed)).await.ok()?;
     let certificates = view::certificates(app.secret.clone(), state.clone(), |_| true).await.ok()?;
     found.extend(certificates.iter().filter_map(certificate));
     found.extend(ingress_reports::collect(app, state).await.into_iter().filter_map(|report| ingress(state, report)));
@@ -58,15 +58,6 @@ pub(super) async fn survey(app: &App, state: &State) -> Option<Vec<Symptom>> {
         }));
     }
     Some(found)
-}
-
-fn routes(state: &State) -> Vec<Symptom> {
-    let symptom = |route: ring_state::ListedRoute| {
-        let subject = Subject::namespaced(SubjectKind::Route, &route.namespace, &route.name);
-        let next = format!("ring route list -n {}", route.namespace);
-        Some(Symptom::new(ProblemKind::RouteBroken, subject, "is not served as its manifest says", route.problem?, next))
-    };
-    state.route_list().into_iter().filter_map(symptom).collect()
 }
 
 fn certificate(one: &Certificate) -> Option<Symptom> {

@@ -8,7 +8,7 @@ use futures::{StreamExt as _, stream};
 use ring_api::errors::ErrorCode;
 use ring_api::model::{self, FoundRequests, LoggedRequest, MissingNode, UsageHistory};
 use ring_api::problem::Problem;
-use ring_api::query::{HistoryQuery, StatusRange};
+use ring_api::query::{HistoryQuery, QueryError, StatusRange};
 use ring_dispatcher::AgentRequestError;
 use ring_proto::agent::v1::{RequestSearch, UsagePoint, UsageQuery};
 use ring_state::{Node, State, Subject};
@@ -165,10 +165,12 @@ fn point(sum: &UsagePoint) -> model::UsagePoint {
 /// Searches the access logs of all ingress nodes for the requests of a namespace.
 ///
 /// `name` is a deployment, and can be repeated. `status` is one such as `502`, a class such as `5xx`, or `failed` for 499 to
-/// 599, cut responses and failed TCP connections. `slower` is a duration. `limit` keeps the newest requests: by default 1,000, and at most 10,000.
+/// 599, cut responses and failed TCP connections. `slower` is a duration. `grep` is a regular expression for the text
+/// `METHOD HOST/PATH CLIENT`. `limit` keeps the newest requests: by default 1,000, and at most 10,000.
 #[utoipa::path(get, path = "/namespaces/{name}/requests", tag = "namespaces",
     params(("name" = String, Path), ("since" = Option<String>, Query), ("until" = Option<String>, Query),
-        ("status" = Option<String>, Query), ("slower" = Option<String>, Query), ("limit" = Option<u32>, Query)),
+        ("status" = Option<String>, Query), ("slower" = Option<String>, Query), ("grep" = Option<String>, Query),
+        ("limit" = Option<u32>, Query)),
     responses((status = 200, body = FoundRequests), (status = 400, body = Problem), (status = 404, body = Problem)))]
 async fn search_requests(
     Shared(app): Shared<App>,
@@ -179,6 +181,9 @@ async fn search_requests(
     Query(query): Query,
 ) -> Result<Json<FoundRequests>> {
     let query = HistoryQuery::parse(&query)?;
+    if let Some(pattern) = &query.grep {
+        ring_dispatcher::check_pattern(pattern).map_err(|reason| QueryError { key: "grep".to_owned(), reason })?;
+    }
     caller.require_namespace(&name)?;
     let namespace = state.namespace(&name).ok_or_else(|| ApiError::not_found(ErrorCode::NamespaceNotFound, &name))?;
     app.audit.add(audit::allowed_record(&request.1, Some(&name), None));
@@ -194,6 +199,7 @@ async fn search_requests(
         lowest_status: status.map(|(lowest, _)| lowest.into()),
         highest_status: status.map(|(_, highest)| highest.into()),
         or_broken: query.status == Some(StatusRange::FAILED),
+        pattern: query.grep,
         limit,
     };
     let (answers, missing) =

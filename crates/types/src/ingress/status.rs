@@ -47,12 +47,30 @@ pub struct RouteMetrics {
     pub latency_micros: u64,
     /// Requests whose client left after it had waited for the response header for [`SLOW_RESPONSE`] or longer.
     pub abandoned: u64,
+    /// Responses below status 500 that the ingress gave itself: redirects, and rejections by the rules of the route.
+    pub local: u64,
 }
 
 impl RouteMetrics {
     /// A request that no instance answered gets a status from 500. A TCP route has no responses.
     pub fn failed(&self) -> u64 {
         self.responses.get(4).copied().unwrap_or_default().max(self.errors).saturating_add(self.abandoned)
+    }
+
+    /// The requests that needed an instance. The others say nothing about the site, and a bot can send any number of them.
+    pub fn forwarded(&self) -> u64 {
+        self.requests.saturating_sub(self.local)
+    }
+
+    /// The latencies of these requests. The ingress answers at once, so its own responses are the fastest.
+    pub fn forwarded_latency(&self) -> Vec<u64> {
+        let mut rest = self.local;
+        let without_local = |count: &u64| {
+            let own = rest.min(*count);
+            rest -= own;
+            count - own
+        };
+        self.latency.iter().map(without_local).collect()
     }
 }
 

@@ -39,7 +39,9 @@ pub struct RouteRates {
     pub requests_per_hour: u64,
     /// Responses with a status from 500, [abandoned](super::RouteMetrics::abandoned) requests, and TCP connections that no instance accepted.
     pub errors_per_hour: u64,
-    /// The median time until the response header, estimated from a histogram. None without HTTP responses.
+    /// The part of the requests that the ingress has [answered itself](super::RouteMetrics::local).
+    pub local_per_hour: u64,
+    /// The median time until the response header, estimated from a histogram. None without HTTP responses to the other requests.
     pub p50_micros: Option<u64>,
     /// The same for the 99th percentile.
     pub p99_micros: Option<u64>,
@@ -52,6 +54,11 @@ impl RouteRates {
 
     pub fn requests_per_second(&self) -> f64 {
         self.requests_per_hour as f64 / 3600.0
+    }
+
+    /// The requests that needed an instance.
+    pub fn forwarded_per_hour(&self) -> u64 {
+        self.requests_per_hour.saturating_sub(self.local_per_hour)
     }
 
     pub fn errors_per_second(&self) -> f64 {

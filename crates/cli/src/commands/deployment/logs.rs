@@ -69,8 +69,9 @@ pub(crate) struct Logs {
     /// Delete the archived output instead of printing it; the output of existing instances stays
     #[arg(long, conflicts_with_all = ["follow", "tail", "since", "until", "grep", "timestamps", "container", "index", "raw"])]
     delete: bool,
-    /// Print the requests of the routes from all ingress nodes; --tail counts all together, and --raw prints JSON
-    #[arg(long, conflicts_with_all = ["follow", "all", "grep", "container", "index", "delete"])]
+    /// Print the requests of the routes from all ingress nodes; --tail counts all together, --grep searches
+    /// "METHOD HOST/PATH CLIENT", and --raw prints JSON
+    #[arg(long, conflicts_with_all = ["follow", "all", "container", "index", "delete"])]
     requests: bool,
     /// Only requests that took at least this time
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "requests")]
@@ -90,7 +91,7 @@ pub(crate) async fn run(client: &Client, args: Logs) -> Result<Reply, CliError> 
     let namespace = args.scope.as_deref();
     if args.requests {
         let mut query = crate::commands::past::period(args.since, args.until)?;
-        (query.slower, query.status, query.limit) = (args.slower, args.status, args.tail);
+        (query.slower, query.status, query.limit, query.grep) = (args.slower, args.status, args.tail, args.grep);
         return requests::run(client, (namespace, &args.deployments), query, args.raw).await;
     }
     if args.delete {
