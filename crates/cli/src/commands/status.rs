@@ -22,7 +22,8 @@ pub(crate) struct StatusArgs {
     deployment: Option<String>,
     #[command(flatten)]
     scope: NamespaceArg,
-    /// Exit with 1 if the cluster has a critical problem or no quorum; -n and NAME omit the other problems
+    /// Exit with 1 if the cluster has a critical problem or no quorum; -n omits the problems of other namespaces, and NAME
+    /// also those of nodes
     #[arg(long)]
     check: bool,
     #[command(flatten)]

@@ -63,6 +63,8 @@ fn describe(kind: ProblemKind, job: &Deployment, prefix: &str) -> Symptom {
         _ => ("failed".to_owned(), job.message.as_str()),
     };
     let has_output = job.exit.as_ref().is_some_and(|exit| exit.started_at.is_some());
-    let next = if has_output { format!("ring logs {name} --tail 50") } else { format!("ring status {name}") };
+    // `keep` can delete a run before the user reads the alert.
+    let all = if job.run.is_some() { " --all" } else { "" };
+    let next = if has_output { format!("ring logs {name}{all} --tail 50") } else { format!("ring status {name}") };
     Symptom { since: Some(job.updated_at), ..Symptom::new(kind, Subject::of(job), format!("{prefix}{summary}"), cause, next) }
 }

@@ -324,6 +324,7 @@ fn a_schedule_recovers_with_its_next_good_run() {
     });
     watched.run(400, |_| {});
     assert_eq!(watched.labels(), ["WARN", "OK"], "{:#?}", watched.messages);
+    assert!(watched.messages[0].ends_with("--all --tail 50"), "{}", watched.messages[0]);
 }
 
 #[test]
