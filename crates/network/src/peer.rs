@@ -11,6 +11,8 @@ const DOWN_AFTER_ROUNDS: u32 = 5;
 /// WireGuard repeats a handshake after 5 seconds, and each endpoint must receive one.
 const ROUNDS_PER_ENDPOINT: u32 = 6;
 const RECENT: Duration = Duration::from_secs(3);
+/// The kernel of a peer answers probes, but a process sends them, and a busy host can stall it.
+const LONGEST_STALL: Duration = Duration::from_secs(30);
 
 /// The listeners for tests that a node has. Its probes carry these bits, and those of older releases have none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -54,7 +56,7 @@ impl PeerState {
     }
 
     pub(crate) fn inbound(&self) -> bool {
-        self.heard.is_some_and(|at| at.elapsed() < RECENT)
+        self.heard.is_some_and(|at| at.elapsed() < if self.outbound() { LONGEST_STALL } else { RECENT })
     }
 
     /// Rounded up to milliseconds. A round trip in a local network would otherwise appear as zero.
@@ -83,6 +85,15 @@ mod tests {
     #[test]
     fn a_new_peer_is_up_for_five_complete_rounds() {
         assert_eq!((silent(5).is_down(), silent(5).outbound(), silent(6).is_down()), (false, false, true));
+    }
+
+    #[test]
+    fn a_peer_that_answers_may_stall() {
+        let heard = |missed, seconds| {
+            let heard = Instant::now().checked_sub(Duration::from_secs(seconds));
+            PeerState { heard, answered: Some(Instant::now()), ..silent(missed) }.inbound()
+        };
+        assert_eq!([heard(0, 10), heard(0, 31), heard(5, 10)], [true, false, false]);
     }
 
     #[test]
