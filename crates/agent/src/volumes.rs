@@ -4,7 +4,7 @@ mod backup;
 mod copy;
 mod dump;
 mod fetch;
-mod folder;
+pub(crate) mod folder;
 mod job;
 pub(crate) mod marks;
 mod pause;

@@ -145,7 +145,12 @@ pub(super) async fn prepare(
     if let Some(address) = assignment.network_address {
         workload.network = Some(context.attach(workload.instance, address).await?);
     }
-    let prepared = context.disks.prepare(runtime, &workload).await.map_err(|error| context.uploads.explain(error))?;
+    let prepared = match context.disks.prepare(runtime, &workload).await {
+        Ok(prepared) => prepared,
+        Err(error) => {
+            return Err(crate::volumes::folder::explain_missing(context, &workload, context.uploads.explain(error)).await);
+        }
+    };
     if workload.spec.kind == Kind::Job {
         return Ok((prepared, AnonymousVolumes::new()));
     }

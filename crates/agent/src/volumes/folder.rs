@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ring_proto::agent::v1::NewData;
-use ring_runtime::{Runtime, StoredVolume, VolumeFolder};
-use ring_types::RuntimeKind;
+use ring_runtime::{Runtime, RuntimeError, StoredVolume, VolumeFolder, Workload};
+use ring_types::{Name, Obstacle, RuntimeKind};
 use tokio::time::timeout;
 
 use super::job::Job;
@@ -34,6 +34,24 @@ pub(super) async fn search(context: &Context, volume: &StoredVolume) -> Result<O
         }
     }
     Ok(found)
+}
+
+/// A runtime takes a volume for deleted if another runtime has it.
+pub(crate) async fn explain_missing(context: &Context, workload: &Workload, error: RuntimeError) -> RuntimeError {
+    let names = workload.used_volumes().filter_map(|mount| Name::new(&mount.source).ok());
+    for name in names.filter(|_| error.obstacle == Obstacle::DataMissing).collect::<Vec<_>>() {
+        if let Ok(Some((holder, _))) = search(context, &workload.stored_volume(name.clone())).await
+            && holder.kind() != workload.spec.runtime
+        {
+            let (holder, own, node) = (holder.kind(), workload.spec.runtime, &workload.data.node);
+            let message = format!(
+                "the data of volume '{name}' on node '{node}' is in the storage of {holder}, which {own} cannot mount: set \
+                 `runtime: {holder}`, or restore a backup with `ring volume restore`"
+            );
+            return RuntimeError { message, ..error };
+        }
+    }
+    error
 }
 
 /// A runtime that accepts new instances.

@@ -100,3 +100,10 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn one_line_moves_a_service_into_a_micro_vm() {
+    let moved = service("runtime: cloud-hypervisor, volumes: ['/srv/a:/a'], ports: ['80:80']");
+    assert_eq!(moved.spec("a").runtime, ring_types::RuntimeKind::CloudHypervisor);
+    assert!(moved.spec("a").volumes[0].create);
+}

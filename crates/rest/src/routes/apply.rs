@@ -192,6 +192,7 @@ fn parse_manifest(body: &[u8], caller: &Caller, state: &State) -> Result<ParsedM
         violations.extend(feasibility::infeasible_ports(&manifest, state));
         violations.extend(dependencies::violations(&manifest, state));
         violations.extend(missing_references::driver_mismatches(&manifest, state));
+        violations.extend(super::runtime_changes::violations(&manifest, state));
     }
     if violations.is_empty() { Ok(manifest) } else { Err(ApiError::invalid(violations)) }
 }

@@ -1,11 +1,20 @@
 //! Warnings about the data of a deployment: which anonymous volumes a new version discards, and what ties it to its nodes.
 
 use ring_state::{Deployment, State};
-use ring_types::{Kind, MountSpec, Specification, VolumeKind};
+use ring_types::{Kind, MountSpec, Permission, RuntimeKind, Specification, VolumeKind};
 
 /// Warns that a deployment can start without its data. `before` is the state before the request.
 pub(super) fn discarded(before: &State, new: &Deployment) -> Option<String> {
-    unknown_node(before, new).or_else(|| discarded_volumes(before, new))
+    unknown_node(before, new).or_else(|| discarded_volumes(before, new)).or_else(|| unshared_locks(&new.spec))
+}
+
+/// Each guest has its own kernel, and so its own table of locks.
+fn unshared_locks(spec: &Specification) -> Option<String> {
+    let is_contended = |mount: &&MountSpec| mount.shared && mount.permission == Permission::ReadWrite;
+    let path = &spec.volumes.iter().find(is_contended).filter(|_| spec.runtime == RuntimeKind::CloudHypervisor)?.destination;
+    Some(format!(
+        "micro-VMs do not see each other's file locks in {path}, so several writers corrupt files such as those of SQLite"
+    ))
 }
 
 /// A worker that had no instance during the upgrade to cluster version 5 has no recorded node.

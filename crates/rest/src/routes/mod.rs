@@ -44,6 +44,7 @@ mod resource_list;
 mod resource_openapi;
 mod restart_rollback;
 mod route_secrets;
+mod runtime_changes;
 mod scale;
 mod schedules;
 mod secrets;

@@ -409,3 +409,24 @@ async fn all_violations_are_in_one_reply_and_nothing_is_applied() {
     assert_eq!(admin.get("/namespaces/ns").await.status, 404);
     control.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_volume_cannot_change_its_runtime() {
+    let (_control, admin, _host) = start().await;
+    let job = |name: &str, runtime: &str, volume: &str| {
+        manifest(name, json!({ "runtime": runtime, "volumes": [{ "type": "volume", "source": volume, "destination": "/data" }] }))
+    };
+    admin.post("/deployments", &job("j", "docker", "rows")).await.expect(200);
+    wait_status(&admin, "j", "completed").await;
+    for name in ["j", "other"] {
+        let refused = admin.post("/deployments", &job(name, "cloud-hypervisor", "rows")).await.expect(422).to_string();
+        assert!(refused.contains("in the storage of docker") && refused.contains("ring volume export ns/rows - |"), "{refused}");
+    }
+    let mut both = job("a", "docker", "new");
+    both["deployments"]["b"] = job("b", "cloud-hypervisor", "new")["deployments"]["b"].take();
+    assert!(admin.post("/deployments", &both).await.expect(422).to_string().contains("give both the same runtime"));
+    // A version that has never run leaves the choice open.
+    for runtime in ["cloud-hypervisor", "docker"] {
+        admin.post("/deployments", &job("j", runtime, "new")).await.expect(200);
+    }
+}

@@ -21,7 +21,7 @@ pub(super) enum Homes {
 
 impl Instance {
     /// A process of the instance may have written to its mounts.
-    pub(super) fn may_have_run(&self) -> bool {
+    pub fn may_have_run(&self) -> bool {
         let never_started = matches!(self.exit.as_deref().map(|exit| &exit.outcome), Some(ExitOutcome::NotStarted { .. }));
         self.state >= InstanceState::Running && self.claim.is_some() && !self.hold && !never_started
     }

@@ -2,6 +2,7 @@
 
 mod container;
 mod job;
+mod micro_vm;
 mod network;
 mod placement;
 mod process;
@@ -25,6 +26,7 @@ pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     health_checks(spec, found);
     job::rules(spec, found);
     container::rules(spec, found);
+    micro_vm::rules(spec, found);
     network::rules(spec, found);
     network::names(spec, found);
     placement::rules(spec, found);

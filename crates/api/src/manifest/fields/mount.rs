@@ -82,7 +82,7 @@ table! {
         "Only for a local `volume`, which gets these files of the client. Without `source`, the mount must be read-only, and \
          any node can run it.", upload, since Uploads;
     "create": Boolean, "`false`",
-        "Only for `bind` with Docker or Podman. The node creates a missing folder, unless the slot has already used it.",
+        "Only for `bind`, and not with the runtime `process`. The node creates a missing folder, unless the slot has already used it.",
         create, write unless_default, since CreatedFolders;
 }
 

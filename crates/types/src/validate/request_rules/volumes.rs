@@ -16,8 +16,8 @@ pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
             found.push(Violation::new(format!("volumes[{i}].{field}"), &format!("deployment.volumes.{field}"), rule, message));
         };
         contents(mount, &mut fail);
-        if mount.create && !matches!((mount.kind, spec.runtime), (VolumeKind::Bind, RuntimeKind::Docker | RuntimeKind::Podman)) {
-            fail("create", Rule::NotOfType, "create needs type: bind, and the runtime docker or podman: remove it");
+        if mount.create && (mount.kind != VolumeKind::Bind || spec.runtime == RuntimeKind::Process) {
+            fail("create", Rule::NotOfType, "create needs type: bind, and another runtime than process: remove it");
         }
         if (mount.kind, mount.driver) != (VolumeKind::Volume, VolumeDriver::Local) || mount.source.is_empty() {
             for (field, _) in [("per_replica", mount.per_replica), ("backup", mount.backup.is_some())].iter().filter(|f| f.1) {

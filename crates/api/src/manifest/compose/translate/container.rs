@@ -21,8 +21,10 @@ pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item)
     out.set("user", user(&service["user"]));
     namespaces(cx, service, out);
     logging(cx, &service["logging"]["driver"], out);
-    if !matches!(service["runtime"].as_str(), "" | "runc" | "io.containerd.runc.v2" | "nvidia") {
-        let reason = "ring uses the default runtime of the engine: make this one the default on the nodes, and remove the key";
+    if service["runtime"].as_str() == "cloud-hypervisor" {
+        out.set("runtime", &service["runtime"]);
+    } else if !matches!(service["runtime"].as_str(), "" | "runc" | "io.containerd.runc.v2" | "nvidia") {
+        let reason = "ring uses the default runtime of the engine: make this one the default on the nodes, and remove the key, or write cloud-hypervisor for a micro-VM";
         cx.report.reject(&service["runtime"], reason);
     }
 }
