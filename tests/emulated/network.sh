@@ -69,9 +69,7 @@ create_host() {
 enabled = $(if [[ ${docker_hosts[*]} == *$1* ]]; then echo true; else echo false; fi)
 host = "unix://$dir/docker.sock"
 [server.runtime.cloud_hypervisor]
-kernel_path = "$RING_TEST_KERNEL"
-kernel_modules = ["${RING_TEST_MODULES//:/\", \"}"]
-kernel_cmdline = "mitigations=off cryptomgr.notests"
+kernel_cmdline = "mitigations=off"
 END
     [[ ${docker_hosts[*]} == *$1* ]] || return 0
     on "$1" dockerd --host "unix://$dir/docker.sock" --data-root "$dir/docker" --exec-root "$dir/run" --pidfile "$dir/docker.pid" \

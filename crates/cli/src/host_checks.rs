@@ -21,8 +21,13 @@ pub struct Finding {
 /// Host checks of the runtime drivers.
 pub trait HostChecks: fmt::Debug + Sync {
     /// Checks the requirements of micro-VMs with this configuration and data directory. The results are in the order in which a
-    /// user would fix them. The checks take a few seconds at most and change nothing.
+    /// user would fix them. The last check boots a guest, which takes up to a minute. They change nothing.
     fn micro_vms<'a>(&'a self, section: &'a RuntimeSection, data_dir: &'a Path) -> BoxFuture<'a, Vec<Finding>>;
+
+    /// Whether a node with this configuration offers micro-VMs.
+    fn uses_micro_vms(&self, _section: &RuntimeSection) -> bool {
+        false
+    }
 
     /// The problems that a node finds in this file at its start, beyond [`ConfigFile::invalid_values`]. The environment has no
     /// effect, because a service has its own.

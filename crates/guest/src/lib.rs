@@ -19,7 +19,7 @@ mod to_guest;
 mod to_host;
 
 pub use codec::{Decoder, FrameError, encode, read_frame, write_frame};
-pub use to_guest::{Address, Exec, Mount, Network, SecretFile, TerminalSize, Tmpfs, ToGuest, Welcome, WorkloadSpec};
+pub use to_guest::{Address, Exec, Mount, Network, SecretFile, TerminalSize, Tmpfs, ToGuest, Volumes, Welcome, WorkloadSpec};
 pub use to_host::{GuestStats, Hello, Source, StartError, StartStep, ToHost, WorkloadExit, WorkloadState};
 
 /// Version of all messages except [`Hello`], whose encoding never changes.
@@ -46,3 +46,6 @@ pub const HEARTBEAT_INTERVAL: std::time::Duration = std::time::Duration::from_se
 
 /// Maximum number of concurrent commands in one guest.
 pub const MAX_EXECS: usize = 64;
+
+/// With this argument, a copy of the init exits with 0. So a guest without any other program can show that it works.
+pub const TRIAL_ARGUMENT: &str = "--ring-trial";

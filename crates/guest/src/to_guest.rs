@@ -66,14 +66,27 @@ pub enum ToGuest {
         /// Number of bytes.
         bytes: u32,
     },
-    /// Like [`Self::Start`], for an image that declares volumes. It is a separate message, because the host adopts guests with an
-    /// older init, so the encoding of the others must not change.
-    StartWithImageVolumes {
-        /// Its mounts do not contain the volumes.
+    /// Like [`Self::Start`], for a workload with volumes. It is a separate message, because the host adopts guests with an older
+    /// init, so the encoding of the others must not change.
+    StartWithVolumes {
+        /// Its mounts do not contain the volumes of the image.
         workload: Box<WorkloadSpec>,
-        /// Whole, writable shares. The guest fills a new one with the files of the image at its destination.
-        volumes: Vec<Mount>,
+        volumes: Volumes,
     },
+    /// Advances a clock that is behind. The VMM stops it during a pause. An older init does not know this message.
+    HostTime {
+        /// Milliseconds since 1970.
+        at: u64,
+    },
+}
+
+/// The shares that get the files which the image has at their destinations. All are whole and writable.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Volumes {
+    /// The volumes that the image declares. The guest fills a new one.
+    pub of_image: Vec<Mount>,
+    /// The destinations of the other volumes. The guest fills an empty one.
+    pub own: Vec<String>,
 }
 
 /// Reply to [`crate::Hello`].

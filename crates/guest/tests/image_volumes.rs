@@ -5,7 +5,7 @@ use std::os::unix::fs::{PermissionsExt, chown, symlink};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use ring_guest::{Mount, Source, StartStep, ToGuest, WorkloadSpec};
+use ring_guest::{Mount, Source, StartStep, ToGuest, Volumes, WorkloadSpec};
 
 use crate::common::{Guest, Host, shell};
 
@@ -38,7 +38,10 @@ fn launch(storage: &Path, path: &str, workload: WorkloadSpec) -> Option<(Guest, 
     fs::write(user.join("own"), "").unwrap();
     let guest = Guest::start_with_image(add_database, "true", &[("volume", &volume), ("user", &user)])?;
     let (mut host, _) = guest.talk(0);
-    host.send(&ToGuest::StartWithImageVolumes { workload: Box::new(workload), volumes: vec![mount("volume", path)] });
+    host.send(&ToGuest::StartWithVolumes {
+        workload: Box::new(workload),
+        volumes: Volumes { of_image: vec![mount("volume", path)], own: Vec::new() },
+    });
     Some((guest, host))
 }
 
@@ -109,4 +112,17 @@ fn a_volume_over_a_file_fails_the_start() {
     let failed = host.failed();
     assert_eq!(failed.step, StartStep::Mount);
     assert_eq!(failed.message, "cannot mount the VOLUME '/etc/passwd' of the image: the path is a file in the image");
+}
+
+#[test]
+fn an_empty_volume_of_the_manifest_gets_the_files_and_the_owner_of_the_image() {
+    let volume = tempfile::tempdir().unwrap();
+    let Some(guest) = Guest::start_with_image(add_database, "true", &[("own", volume.path())]) else { return };
+    let (mut host, _) = guest.talk(0);
+    let workload =
+        WorkloadSpec { mounts: vec![mount("own", "/alias")], ..as_ann("cd /var/db; : >new; ls -A; stat -c '%a %u' .") };
+    let volumes = Volumes { of_image: Vec::new(), own: vec!["/alias".to_owned()] };
+    host.send(&ToGuest::StartWithVolumes { workload: Box::new(workload), volumes });
+    assert_eq!((host.code(), host.text(Source::Stdout).as_str()), (0, "link\nnew\nsub\ntwin\n700 1000\n"));
+    assert!(volume.path().join("sub/seed").is_file());
 }

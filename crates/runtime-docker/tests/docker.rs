@@ -24,6 +24,7 @@ async fn the_driver_and_a_real_daemon() {
 
     check(&runtime, &workload).await;
     memory_limit(&runtime, &workload).await;
+    ring_runtime::conformance::differences::check(&runtime, &workload).await;
     settings(&daemon).await;
     marks_name_and_network(&daemon).await;
     memory(&daemon).await;

@@ -40,6 +40,16 @@ impl DirWatch {
     }
 }
 
+/// The kernel closes an inotify instance only after a grace period of several milliseconds, which must not block a task.
+impl Drop for DirWatch {
+    fn drop(&mut self) {
+        if let Some((changes, runtime)) = self.0.take().zip(tokio::runtime::Handle::try_current().ok()) {
+            let descriptor = changes.into_inner();
+            runtime.spawn_blocking(move || drop(descriptor));
+        }
+    }
+}
+
 fn watch<'a>(dirs: impl IntoIterator<Item = &'a Path>) -> io::Result<AsyncFd<OwnedFd>> {
     let fd = inotify::init(inotify::CreateFlags::NONBLOCK | inotify::CreateFlags::CLOEXEC)?;
     let kinds = inotify::WatchFlags::MODIFY | inotify::WatchFlags::CREATE | inotify::WatchFlags::MOVED_TO;

@@ -27,6 +27,9 @@ pub const DEFAULT_CPUS: u32 = 1;
 /// Minimum memory of a micro-VM. No kernel boots with less.
 pub const MIN_MEMORY: Memory = Memory(64 << 20);
 
+/// Minimum memory with the kernel of a distribution, which needs more than half of it to boot.
+pub(crate) const MIN_INSTALLED_KERNEL_MEMORY: Memory = Memory(160 << 20);
+
 /// Maximum length of the path of a Unix socket, without the final zero byte.
 const MAX_SOCKET_PATH: usize = 107;
 
@@ -43,8 +46,10 @@ pub struct VmConfig {
     pub binary: PathBuf,
     /// Firmware that boots disk images. None boots them with the kernel. Key `firmware_path`.
     pub firmware: Option<PathBuf>,
-    /// Kernel for OCI images, and for disk images without firmware. Key `kernel_path`.
+    /// Kernel for OCI images, and for disk images without firmware. None uses an installed one for OCI images. Key `kernel_path`.
     pub kernel: Option<PathBuf>,
+    /// The directory that contains `boot` and `lib/modules`.
+    pub system_root: PathBuf,
     /// Directory for the sockets of all instances. Its path has at most 58 bytes. Key `socket_dir`.
     pub socket_dir: PathBuf,
     /// Directory for instances, images and volumes. Nothing else may use it. The runtime creates it if it is missing.
@@ -60,10 +65,8 @@ pub struct VmConfig {
     pub cmdline: String,
     /// Configuration of OCI images and their root file systems.
     pub images: ImagesConfig,
-    /// Kernel modules that the init loads first, in any order. Kernels need this if virtio, vsock, ext4 or overlayfs are modules.
+    /// The modules of `kernel` that the init loads first, in any order. Empty uses those of an installed kernel.
     pub modules: Vec<PathBuf>,
-    /// Initramfs for OCI images. None uses the built-in one with the modules.
-    pub initramfs: Option<PathBuf>,
     /// Directory in memory for the configuration disks of disk images. None uses the default.
     pub config_disk_dir: Option<PathBuf>,
     /// KVM device of the kernel.
@@ -126,6 +129,7 @@ impl VmConfig {
             binary: PathBuf::from(BINARY),
             firmware: None,
             kernel: None,
+            system_root: PathBuf::from("/"),
             socket_dir: data_dir.join("sockets"),
             seccomp: Seccomp::default(),
             host: HostResources::detect(),
@@ -134,7 +138,6 @@ impl VmConfig {
             cmdline: String::new(),
             images: ImagesConfig::new(data_dir.join("images")),
             modules: Vec::new(),
-            initramfs: None,
             config_disk_dir: None,
             kvm: PathBuf::from("/dev/kvm"),
             log_trimmer_command: Vec::new(),
@@ -151,6 +154,10 @@ impl VmConfig {
     /// Returns the directory of the instances.
     pub(crate) fn instances(&self) -> PathBuf {
         self.data_dir.join("instances")
+    }
+
+    pub(crate) fn boot_dir(&self) -> PathBuf {
+        self.data_dir.join("boot")
     }
 
     /// Returns the path of the VMM program, or None if it is missing.

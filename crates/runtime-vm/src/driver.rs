@@ -10,17 +10,18 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use ring_runtime::{
     AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, ImageCheck, InstanceStats, KnownDir, LogLine, LogRequest,
-    Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, ThawPlan, VolumeFolder, Workload,
+    Observed, Prepared, Runtime, RuntimeError, StoredVolume, ThawPlan, VolumeFolder, Workload,
 };
 use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::config::VmConfig;
+use crate::boot::GuestBoot;
+use crate::config::{MIN_INSTALLED_KERNEL_MEMORY, MIN_MEMORY, VmConfig};
 use crate::guest::exec_and_stats;
 use crate::host::files::{blocking, remove_file};
 use crate::host::probe::HostProbe;
+use crate::image::Images;
 use crate::image::rootfs::RootfsProvider;
-use crate::image::{Images, initramfs};
 use crate::instance::observe::InstanceState;
 use crate::instance::record::{self, BootSource, InstanceRecord};
 use crate::instance::{Instances, not_found};
@@ -31,7 +32,7 @@ use crate::lifecycle::resources::VmResources;
 use crate::lifecycle::start::Starter;
 use crate::lifecycle::stop;
 use crate::logs;
-use crate::machine::Machines;
+use crate::machine::{MachineRequest, Machines};
 
 /// The micro-VM runtime of a host. Only one instance may use a data directory at a time.
 pub struct VmRuntime {
@@ -62,17 +63,20 @@ impl VmRuntime {
         blocking(move || home.check()).await
     }
 
-    /// Opens the runtime. Writes the built-in initramfs unless another one is configured, creates its directories, completes
+    /// Opens the runtime. Writes the files that guests boot, creates its directories, completes
     /// interrupted operations and supervises running instances. Deletes root file systems that were unused for a week.
     ///
     /// Returns [`RuntimeErrorKind::Other`] if the directories cannot be created or read. Missing requirements of the host are no
     /// error here, see [`Runtime::probe`].
-    pub async fn new(mut config: VmConfig) -> Result<Self, RuntimeError> {
-        if config.initramfs.is_none() {
-            config.initramfs = Some(write_initramfs(&config).await?);
-        }
+    pub async fn new(config: VmConfig) -> Result<Self, RuntimeError> {
         let images = Arc::new(Images::new(config.images.clone()));
         let runtime = Self::with_roots(config, Arc::clone(&images) as Arc<_>).await?;
+        // The copy must exist before an upgrade removes the kernel. Without a setting, the probe reports the error.
+        if let Err(error) = runtime.starter.boot.files().await
+            && runtime.config.kernel.is_some()
+        {
+            return Err(RuntimeError::other(error));
+        }
         let cleaning = image_cleanup::clean_images(Arc::clone(&runtime.instances), images);
         let ended = runtime.shutdown.token().clone();
         tokio::spawn(async move { ended.run_until_cancelled(cleaning).await });
@@ -113,6 +117,7 @@ impl VmRuntime {
         let machines = Arc::new(Machines::new(files, vms, config.timeouts.guest, shutdown.clone()));
         let preparer = Preparer {
             host: config.host,
+            min_memory: if config.kernel.is_some() { MIN_MEMORY } else { MIN_INSTALLED_KERNEL_MEMORY },
             shares: config.shares.clone(),
             rootfs,
             instances: Arc::clone(&instances),
@@ -120,6 +125,7 @@ impl VmRuntime {
         };
         let starter = Arc::new(Starter {
             config: Arc::clone(&config),
+            boot: GuestBoot::new(Arc::clone(&config)),
             probe: Arc::clone(&probe),
             instances: Arc::clone(&instances),
             resources: Arc::clone(&resources),
@@ -129,14 +135,6 @@ impl VmRuntime {
         let shutdown = shutdown.drop_guard();
         Ok(Self { config, home, probe, instances, resources, machines, preparer, starter, adopter, shutdown })
     }
-}
-
-async fn write_initramfs(config: &VmConfig) -> Result<PathBuf, RuntimeError> {
-    let (dir, modules) = (config.data_dir.join("boot"), config.modules.clone());
-    let written = tokio::task::spawn_blocking(move || initramfs(&dir, &modules)).await;
-    written
-        .unwrap_or_else(|error| Err(std::io::Error::other(error)))
-        .map_err(|error| RuntimeError::new(RuntimeErrorKind::Other, format!("cannot write the initramfs of micro-VMs: {error}")))
 }
 
 #[async_trait]
@@ -268,6 +266,10 @@ impl Runtime for VmRuntime {
         }
         if let InstanceState::Running(_) = self.adopter.observe(instance).await? {
             self.resources.api(instance).resume().await.map_err(|error| RuntimeError::other(error.to_string()))?;
+            // The answer to its heartbeat corrects the clock of the guest.
+            if let Some(machine) = self.machines.get(instance) {
+                let _ = machine.requests.try_send(MachineRequest::Send(ring_guest::ToGuest::Measure));
+            }
         }
         blocking(move || remove_file(&dir.frozen())).await
     }

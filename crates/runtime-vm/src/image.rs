@@ -1,4 +1,4 @@
-//! Creates the root file systems and the initramfs that guests boot.
+//! Creates the root file systems that guests boot.
 //!
 //! An image comes from the Docker engine of the host if the engine has it, otherwise from its registry. All layers become one
 //! ext4 file system. Its key is the digest of the image configuration, which identifies the content independently of the source.
@@ -6,9 +6,8 @@
 
 mod cache;
 mod config;
-mod disk;
+pub(crate) mod disk;
 mod engine;
-mod init;
 mod layer;
 mod registry;
 pub(crate) mod rootfs;
@@ -37,7 +36,6 @@ use cache::Cache;
 use config::ImageConfig;
 pub use engine::EngineAddress;
 use engine::{Engine, EngineImage};
-pub use init::{init_size, initramfs};
 use layer::Layer;
 use registry::RemoteImage;
 use unpack::{StopFlag, Unpacker};

@@ -3,7 +3,7 @@
 //! Each instance has its own VMM process, which survives a restart of the agent. The next agent finds it through record files
 //! (see [`instance::layout`]).
 //!
-//! For an OCI image, the VM boots the kernel of the host and the init of ring. The file system of the image is read-only, with an
+//! For an OCI image, the VM boots a kernel of the host (see [`boot`]) and the init of ring. The file system of the image is read-only, with an
 //! overlay in memory. The init reports the exit status of the workload over vsock, and repeats it until the host has stored it.
 //!
 //! For the absolute path of a disk image, the VM boots a copy with the firmware or kernel of the host. A shutdown inside the
@@ -22,6 +22,7 @@
 //!
 //! With systemd, the unit of the agent needs `KillMode=process`. Otherwise, stopping the agent kills the VMMs.
 
+mod boot;
 mod config;
 mod driver;
 mod guest;
@@ -35,6 +36,7 @@ pub mod net;
 mod storage;
 mod vmm;
 
+pub use boot::trial::trial_boot;
 pub use config::settings::{SettingError, Settings};
 pub use config::{BINARY, DEFAULT_CPUS, DEFAULT_MEMORY, HostResources, MIN_MEMORY, Seccomp, SeccompError, Timeouts, VmConfig};
 pub use driver::VmRuntime;
@@ -42,3 +44,4 @@ pub use host::requirements;
 pub use image::rootfs::{RootImage, RootfsProvider};
 pub use logs::log_trimmer::log_trimmer_main;
 pub use storage::{config_disk, shares};
+pub use vmm::machine_config::INIT_CMDLINE;

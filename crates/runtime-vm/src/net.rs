@@ -33,6 +33,7 @@ mod attach;
 mod blocked_networks;
 mod cluster;
 mod dns_relay;
+mod forwarder;
 mod host;
 mod ports;
 mod range;
@@ -40,7 +41,8 @@ mod record;
 mod resolver;
 mod rules;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 use std::fmt;
 use std::io;
 use std::net::Ipv4Addr;
@@ -56,14 +58,14 @@ use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
 
 pub use cluster::ClusterGuest;
+pub use forwarder::forwarder_main;
+use forwarder::{Forwarder, Orders};
 use host::HostNetwork;
-pub use ports::PortCounters;
-use ports::PortForwarder;
 use record::{NetworkRecord, RecordFiles, TapRecord};
 use rules::Rules;
 
-/// Longest wait for a port that is still in use. A process that was just forked can hold it until it executes its program.
-const PORT_RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
+/// Delay before a forwarder is replaced, so that one which cannot work does not occupy a processor.
+const RESTART_DELAY: Duration = Duration::from_millis(500);
 
 /// Program that changes the packet filter of the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,6 +97,8 @@ pub struct NetworkConfig {
     pub filter: Option<PacketFilter>,
     /// Time after which an inactive client of a published UDP port is forgotten.
     pub udp_idle: Duration,
+    /// Program and arguments of a process that calls [`forwarder_main`].
+    pub forwarder_command: Vec<OsString>,
 }
 
 impl NetworkConfig {
@@ -109,6 +113,7 @@ impl NetworkConfig {
             blocked: blocked_networks::default_networks(),
             filter: None,
             udp_idle: Duration::from_secs(90),
+            forwarder_command: Vec::new(),
         }
     }
 }
@@ -147,14 +152,6 @@ pub struct Network {
     files: RecordFiles,
     forwarding: Forwarding,
     state: Mutex<State>,
-    published: Mutex<HashMap<InstanceId, Listeners>>,
-}
-
-/// Listeners of the agent for one instance.
-struct Listeners {
-    ports: PortForwarder,
-    /// DNS relay for a guest that cannot reach its name server directly.
-    dns: Option<PortForwarder>,
 }
 
 /// Taps, records and rules. One lock keeps them consistent.
@@ -193,9 +190,12 @@ impl Network {
         let files = RecordFiles::new(&config.dir);
         let (network, records) = files.open().map_err(|error| other(format!("network of micro-VMs: {error}")))?;
         let last = records.values().map(|record| record.slot).max().unwrap_or(0);
-        let state = Mutex::new(State { network, records, bound: BTreeSet::new(), last_slot: last, applied: None });
+        // The first change of the rules must not close the ports of the guests that are adopted later.
+        let serving = records.iter().filter(|(_, record)| record.forwarder.as_ref().is_some_and(Forwarder::is_alive));
+        let bound = serving.map(|(instance, _)| *instance).collect();
+        let state = Mutex::new(State { network, records, bound, last_slot: last, applied: None });
         let forwarding = Forwarding::new(&config.forwarding_dir, User::MicroVms);
-        Ok(Self { config, files, forwarding, state, published: Mutex::default() })
+        Ok(Self { config, files, forwarding, state })
     }
 
     /// Creates a tap, addresses and packet filter rules for an instance, and records its published ports. Returns the same result
@@ -241,46 +241,66 @@ impl Network {
     ///
     /// Returns [`StartFailure::Network`] with the port that cannot be bound.
     pub async fn forward(&self, instance: InstanceId) -> Result<(), RuntimeError> {
-        let (ports, addresses, relayed) = {
-            let state = self.state.lock().await;
-            let record = state.records.get(&instance).ok_or_else(|| not_attached(instance))?;
-            let addresses = state.addresses(record).map_err(|error| failed(instance, &error))?;
-            let relayed = self.rules(&state).and_then(|rules| rules.relayed_dns().next()).filter(|_| record.cluster.is_none());
-            (record.ports.clone(), addresses, relayed)
+        let mut state = self.state.lock().await;
+        let record = state.records.get(&instance).cloned().ok_or_else(|| not_attached(instance))?;
+        let forwarded = async {
+            if !record.forwarder.as_ref().is_some_and(Forwarder::is_alive) {
+                self.start_forwarder(&mut state, instance, record).await?;
+            }
+            state.bound.insert(instance);
+            self.update_rules(&mut state).await
         };
-        let mut published = self.published.lock().await;
-        if published.contains_key(&instance) {
+        forwarded.await.map_err(|error| failed(instance, &error))
+    }
+
+    /// Does nothing for a guest that needs none.
+    async fn start_forwarder(&self, state: &mut State, instance: InstanceId, mut record: TapRecord) -> io::Result<()> {
+        let addresses = state.addresses(&record)?;
+        let relayed = self.rules(state).and_then(|rules| rules.relayed_dns().next()).filter(|_| record.cluster.is_none());
+        let orders = Orders {
+            record: self.files.path_of(instance),
+            guest: addresses.guest.addr(),
+            ports: record.ports.clone(),
+            dns: relayed.map(|server| (addresses.host.addr(), server)),
+            udp_idle: self.config.udp_idle,
+        };
+        if orders.ports.is_empty() && orders.dns.is_none() {
             return Ok(());
         }
-        let ports = self.bind(&ports, addresses.guest.addr()).await.map_err(|error| failed(instance, &error))?;
-        let mut state = self.state.lock().await;
-        state.bound.insert(instance);
-        if let Err(error) = self.update_rules(&mut state).await {
-            state.bound.remove(&instance);
-            return Err(failed(instance, &error));
+        let (forwarder, channel) = Forwarder::spawn(&self.config.forwarder_command)?;
+        record.forwarder = Some(forwarder.clone());
+        self.files.save_instance(instance, &record)?;
+        state.records.insert(instance, record);
+        match forwarder::instruct(channel, &orders).await {
+            Ok(warning) => warning
+                .into_iter()
+                .for_each(|error| tracing::warn!(%instance, %error, "cannot start the DNS relay for this guest")),
+            Err(error) => {
+                // Guests must not reach another program that has the port.
+                forwarder.kill().await;
+                state.bound.remove(&instance);
+                return self.update_rules(state).await.and(Err(error));
+            }
         }
-        let names = relayed.and_then(|server| self.relay_dns(instance, addresses.host.addr(), server));
-        published.insert(instance, Listeners { ports, dns: names });
         Ok(())
     }
 
-    /// Binds ports. Retries for a short time if a port is still in use.
-    async fn bind(&self, ports: &[Port], guest: Ipv4Addr) -> io::Result<PortForwarder> {
-        let deadline = tokio::time::Instant::now() + PORT_RELEASE_TIMEOUT;
+    /// Replaces the forwarder of an instance each time it ends. Returns if the instance has none.
+    pub async fn keep_forwarding(&self, instance: InstanceId) {
+        let mut has_failed = false;
         loop {
-            match PortForwarder::bind(ports, guest, self.config.udp_idle) {
-                Err(error) if error.kind() == io::ErrorKind::AddrInUse && tokio::time::Instant::now() < deadline => {
-                    tokio::time::sleep(PORT_RELEASE_TIMEOUT / 25).await;
-                }
-                bound => return bound,
+            let recorded = self.state.lock().await.records.get(&instance).and_then(|record| record.forwarder.clone());
+            let Some(forwarder) = recorded else { return };
+            forwarder.wait_exit().await;
+            tokio::time::sleep(RESTART_DELAY).await;
+            let result = self.forward(instance).await;
+            if let Err(error) = &result
+                && !std::mem::replace(&mut has_failed, true)
+            {
+                tracing::error!(%instance, %error, "cannot open the ports of a running instance again; retrying");
             }
+            has_failed = result.is_err();
         }
-    }
-
-    /// Starts a DNS relay. Returns None if another service of the host uses the port, because this service then gets the queries.
-    fn relay_dns(&self, instance: InstanceId, gateway: Ipv4Addr, server: Ipv4Addr) -> Option<PortForwarder> {
-        let relay = dns_relay::relay(gateway, server, self.config.udp_idle);
-        relay.inspect_err(|error| tracing::warn!(%instance, %error, "cannot start the DNS relay for this guest")).ok()
     }
 
     /// Takes over a running instance of an earlier agent. Restores missing rules and binds the ports.
@@ -299,13 +319,6 @@ impl Network {
 
     /// Removes the ports, the tap and the record of an instance. Succeeds if nothing exists.
     pub async fn detach(&self, instance: InstanceId) -> Result<(), RuntimeError> {
-        let published = self.published.lock().await.remove(&instance);
-        if let Some(Listeners { ports, dns: names }) = published {
-            ports.close().await;
-            if let Some(names) = names {
-                names.close().await;
-            }
-        }
         let mut state = self.state.lock().await;
         let detached = self.detach_locked(&mut state, instance).await;
         detached.map_err(|error| other(format!("cannot remove the network of instance {instance}: {error}")))
@@ -335,11 +348,6 @@ impl Network {
         let query = async { HostNetwork::open()?.interface(&name).await };
         let found = query.await.map_err(|error| other(format!("network of instance {instance}: {error}")))?;
         Ok(found.map(|tap| Traffic { received: tap.bytes.1, sent: tap.bytes.0 }))
-    }
-
-    /// Returns the counters of the published ports in the order of the specification. Empty if no ports are bound.
-    pub async fn counters(&self, instance: InstanceId) -> Vec<PortCounters> {
-        self.published.lock().await.get(&instance).map(|served| served.ports.counters()).unwrap_or_default()
     }
 }
 

@@ -7,7 +7,8 @@
 //! Additional options before the normal ones select faults (see [`options`]). The additional requests `test.reboot`, `test.panic`
 //! and `test.hang` cause faults at run time.
 //!
-//! With `--standin-keeper`, the program is a log trimmer, like the hidden subcommand of ring.
+//! With `--standin-keeper`, the program is a log trimmer, and with `--standin-forwarder` a forwarder, like the hidden subcommands
+//! of ring.
 
 mod guest;
 mod http;
@@ -39,6 +40,9 @@ fn main() -> ExitCode {
     }
     if arguments.first().is_some_and(|first| first == "--standin-keeper") {
         return ring_runtime_vm::log_trimmer_main(std::env::args_os().skip(2));
+    }
+    if arguments.first().is_some_and(|first| first == "--standin-forwarder") {
+        return ring_runtime_vm::net::forwarder_main();
     }
     let options = match Options::parse(arguments.into_iter()) {
         Ok(options) => options,

@@ -3,6 +3,7 @@
 //! Each function is one case and panics when the driver deviates. [`check`] runs all cases that need only the driver.
 //! [`mounts::check`] also needs a directory on the host.
 
+pub mod differences;
 pub mod exec;
 pub mod images;
 pub mod mounts;

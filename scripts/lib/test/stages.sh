@@ -19,14 +19,15 @@ stage old-docker "network, ingress and builds with the Docker of the system (roo
 stage pipelines "the GitHub Action and the GitLab template"
 stage installation "the packages and install.sh in a new Debian system (root)"
 stage kvm "micro-VMs with Cloud Hypervisor, virtiofsd and /dev/kvm (root)"
-stage emulated "complete guests of micro-VMs in an emulated machine"
+stage emulated "complete guests of micro-VMs in emulated machines (root)"
 stage machines "power cuts and memory pressure on an emulated server (root)"
 
 # Each of these stages uses about one core, so two run together. The second pair compiles, and the first pair does not.
 declare -A partners=([dashboard]=fuzz [api]=dependencies)
 
 # Filters of nextest. The default stage has each test that no other stage has.
-emulated='binary(=runtime_vm) & test(/^vm::stock::/)'
+guests='package(ring-tests) & test(/^e2e::servers::micro_vms::/)'
+emulated="binary(=runtime_vm) & test(/^vm::stock::/) | ($guests)"
 kvm='package(ring-runtime-vm) & test(/^(tiny|vm::real)::|with_the_real_vmm|the_real_virtiofsd/) | test(/^e2e::micro_vms::/)'
 machines='package(ring-tests) & test(/^e2e::servers::machine::/)'
 old_upgrades='package(ring-tests) & test(/^(cluster::upgrades|e2e)::.*older_release/)'
@@ -60,7 +61,7 @@ prepare_stage() {
             step "Python lints" scripts/lib/check-python || [ $? -eq 77 ] || return
             ;;
         # A missing image only skips the tests of servers.
-        lab | machines) step "image of servers" scripts/lib/install-server || [ $? -eq 77 ] ;;
+        lab | machines | emulated) step "image of servers" scripts/lib/install-server || [ $? -eq 77 ] ;;
         upgrades) step "previous release" scripts/previous ;;
         old-upgrades) step "older release" scripts/previous "$(cat tests/older-release)" ;;
         dashboard) step "tools of the dashboard" scripts/test-dashboard --setup ;;
@@ -123,6 +124,10 @@ run_stage() {
             ;;
         machines) run_tests machines "$machines" ;;
         kvm) run_tests kvm "$kvm" ;;
-        emulated) step "emulated guests" scripts/test-micro-vms; step "emulated network" scripts/test-micro-vms --network ;;
+        emulated)
+            run_tests emulated "$guests"
+            step "emulated guests" scripts/test-micro-vms
+            step "emulated network" scripts/test-micro-vms --network
+            ;;
     esac
 }

@@ -4,6 +4,7 @@ mod disks;
 mod host_changes;
 mod host_setup;
 mod machine;
+mod micro_vms;
 mod reboots;
 mod service;
 mod upgrade;

@@ -26,7 +26,7 @@ use crate::platform::Platform;
 /// `ring doctor`
 #[derive(Debug, Args)]
 pub(crate) struct DoctorArgs {
-    /// Also show the requirements of micro-VMs, even if the configuration does not enable them
+    /// Also show the requirements of micro-VMs, even if this host has no Cloud Hypervisor
     #[arg(long)]
     micro_vms: bool,
     #[command(flatten)]
@@ -83,7 +83,8 @@ async fn local_checks(context: &Context, host: Option<&dyn HostChecks>, args: &D
     checks.extend(memory_protection(Path::new("/sys/fs/cgroup")));
     // Programs that read the list get all checks.
     let is_data = matches!(args.output.format, Format::Json | Format::Yaml);
-    if args.micro_vms || is_data || wants_micro_vms(&context.file.server.runtime) {
+    let is_used = host.is_some_and(|host| host.uses_micro_vms(&context.file.server.runtime));
+    if args.micro_vms || is_data || is_used || wants_micro_vms(&context.file.server.runtime) {
         checks.extend(micro_vms(host, &context.file.server.runtime, &context.paths.data_dir).await);
     } else {
         checks.push(Check::missing("micro-VMs", false, "not checked; to check them: ring doctor --micro-vms"));
@@ -225,6 +226,8 @@ async fn micro_vms(host: Option<&dyn HostChecks>, runtime: &RuntimeSection, data
         let name = format!("vm {}", finding.name);
         match finding.result {
             Ok(detail) => Check::ok(name, detail),
+            // The node offers the runtime, and each start would fail.
+            Err(cause) if finding.name == "boot" && !required => Check::warning(name, cause),
             Err(lack) => Check::missing(name, required && finding.required, lack),
         }
     };

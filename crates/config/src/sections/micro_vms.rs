@@ -14,12 +14,11 @@ section! {
             key("path of Cloud Hypervisor", r#""/usr/local/bin/cloud-hypervisor""#).default("from PATH");
         firmware_path: Option<PathBuf> => key("firmware that boots disk images", r#""/opt/ring/firmware.fd""#);
         kernel_path: Option<PathBuf> =>
-            key("kernel for direct boot: for OCI images, and for disk images if there is no firmware", r#""/opt/ring/vmlinux""#);
+            key("kernel for direct boot: for OCI images, and for disk images if there is no firmware", r#""/opt/ring/vmlinux""#).default("for OCI images, an installed kernel");
         kernel_cmdline: String => key("additional kernel arguments, at most 1,024 bytes", r#""mitigations=off""#);
         kernel_modules: Vec<PathBuf> =>
             key(
-                "kernel modules, in any order, that are loaded before an OCI image starts; needed if drivers are not built \
-                 into the kernel",
+                "modules of `kernel_path`, in any order, that are loaded before an OCI image starts; a kernel in /boot needs no list",
                 r#"["/opt/ring/virtiofs.ko"]"#,
             );
         virtiofsd_path: Option<PathBuf> =>

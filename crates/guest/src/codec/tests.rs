@@ -133,8 +133,12 @@ fn to_guest() -> impl Strategy<Value = ToGuest> {
         any::<(u32, u64)>().prop_map(|(version, offset)| ToGuest::Welcome(Welcome { version, offset })),
         start().prop_map(|start| ToGuest::Start(Box::new(start))),
         any::<u64>().prop_map(|offset| ToGuest::OutputAck { offset }),
-        start().prop_map(|start| ToGuest::StartWithImageVolumes { volumes: start.mounts.clone(), workload: Box::new(start) }),
+        start().prop_map(|start| ToGuest::StartWithVolumes {
+            volumes: crate::Volumes { of_image: start.mounts.clone(), own: start.argv.clone() },
+            workload: Box::new(start)
+        }),
         Just(ToGuest::ExitAck),
+        any::<u64>().prop_map(|at| ToGuest::HostTime { at }),
         any::<i32>().prop_map(|signal| ToGuest::Stop { signal }),
         Just(ToGuest::Kill),
         Just(ToGuest::Measure),

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ring_guest::{StartError, ToHost, WorkloadExit, WorkloadState};
 use rustix::process::Signal;
+use rustix::time::{ClockId, Timespec, clock_settime};
 
 use super::exec::ExecSessions;
 use super::exec_stub::ExecEnvironment;
@@ -16,6 +17,8 @@ use super::stats::StatsCollector;
 
 /// The kernel creates a new id at each boot. The test init also reads it.
 const BOOT_ID: &str = "/proc/sys/kernel/random/uuid";
+
+const CLOCK_TOLERANCE_MS: u64 = 100;
 
 pub(super) struct Guest {
     pub(super) context: InitContext,
@@ -123,6 +126,14 @@ impl Guest {
         });
         drop(waiting);
         found
+    }
+
+    /// Never sets the clock back, because the message may have waited. A test has the clock of its host.
+    pub(super) fn advance_clock(&self, host_time: u64) {
+        if self.context.test.is_none() && host_time > now() + CLOCK_TOLERANCE_MS {
+            let time = Timespec { tv_sec: (host_time / 1000) as i64, tv_nsec: (host_time % 1000 * 1_000_000) as _ };
+            let _ = clock_settime(ClockId::Realtime, time);
+        }
     }
 
     /// Queues a message for the host. Drops it if the connection has changed.

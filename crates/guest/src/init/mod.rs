@@ -10,6 +10,7 @@ mod copy_tree;
 mod exec;
 mod exec_stub;
 mod files;
+mod fill;
 mod guest;
 mod hosts_file;
 mod image_volumes;
@@ -41,6 +42,9 @@ pub(crate) fn main() -> ExitCode {
     let mut arguments = std::env::args_os();
     if arguments.next().is_some_and(|name| name == exec_stub::NAME) {
         return exec_stub::run(arguments);
+    }
+    if std::env::args_os().nth(1).is_some_and(|argument| argument == ring_guest::TRIAL_ARGUMENT) {
+        return ExitCode::SUCCESS;
     }
     let options = match TestOptions::parse(arguments) {
         Ok(options) => options,

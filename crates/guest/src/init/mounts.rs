@@ -31,7 +31,7 @@ impl MountRequest<'_> {
 }
 
 /// Mounts parent directories first, so that no mount covers another one.
-pub(super) fn apply(world: &InitContext, start: &WorkloadSpec) -> Result<(), String> {
+pub(super) fn apply(world: &InitContext, start: &WorkloadSpec, volumes: &[String]) -> Result<(), String> {
     let shares = start.mounts.iter().map(MountRequest::Share);
     let mut all: Vec<MountRequest<'_>> = shares.chain(start.tmpfs.iter().map(MountRequest::Memory)).collect();
     all.sort_by_key(|request| Path::new(request.destination()).components().count());
@@ -39,13 +39,22 @@ pub(super) fn apply(world: &InitContext, start: &WorkloadSpec) -> Result<(), Str
         let at = check_destination(request.destination())?;
         match request {
             MountRequest::Share(mount) => {
-                let mounted = mount_share(world, mount, at);
+                let is_volume = volumes.contains(&mount.destination);
+                let mounted = if is_volume { mount_filled(world, mount, at) } else { mount_share(world, mount, at) };
                 mounted.map_err(|error| format!("cannot mount share '{}' at '{}': {error}", mount.tag, at.display()))
             }
             MountRequest::Memory(tmpfs) => {
                 mount_tmpfs(tmpfs, at).map_err(|error| format!("cannot mount a tmpfs at '{}': {error}", at.display()))
             }
         }
+    })
+}
+
+fn mount_filled(world: &InitContext, request: &Mount, at: &Path) -> io::Result<()> {
+    with_hidden_dir(|share| {
+        mount_share(world, request, share)?;
+        super::fill::fill_empty(share, at)?;
+        bind_mount(share, at, false)
     })
 }
 

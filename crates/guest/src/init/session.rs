@@ -100,8 +100,8 @@ fn receive_messages(guest: &Arc<Guest>, session: u64, mut from: &File) -> io::Re
 fn handle_message(guest: &Arc<Guest>, session: u64, message: ToGuest) {
     match message {
         ToGuest::Welcome(_) => {}
-        ToGuest::Start(start) => workload::start(guest, start, Vec::new()),
-        ToGuest::StartWithImageVolumes { workload, volumes } => workload::start(guest, workload, volumes),
+        ToGuest::Start(start) => workload::start(guest, start, ring_guest::Volumes::default()),
+        ToGuest::StartWithVolumes { workload, volumes } => workload::start(guest, workload, volumes),
         ToGuest::OutputAck { offset } => guest.change(|inner| inner.output.acknowledge(offset)),
         ToGuest::ExitAck => guest.change(|inner| {
             inner.exit_acknowledged = matches!(inner.phase, Phase::Ended(_) | Phase::Failed(_));
@@ -113,6 +113,7 @@ fn handle_message(guest: &Arc<Guest>, session: u64, message: ToGuest) {
                 proc::kill_all();
             }
         }
+        ToGuest::HostTime { at } => guest.advance_clock(at),
         ToGuest::Measure => guest.change(|inner| inner.session.stats_requested = true),
         ToGuest::Exec { id, exec } => exec::start(guest, session, id, exec),
         ToGuest::ExecInput { id, bytes } => guest.change(|inner| inner.session.execs.queue_input(id, bytes)),

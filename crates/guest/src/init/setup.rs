@@ -4,7 +4,7 @@ use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
-use ring_guest::{Mount, StartError, StartStep, WorkloadSpec};
+use ring_guest::{StartError, StartStep, Volumes, WorkloadSpec};
 
 use super::exec_stub::ExecEnvironment;
 use super::root::InitContext;
@@ -15,14 +15,15 @@ use super::{files, hosts_file, image_volumes, mounts, network};
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Applies a workload specification. After an error, the guest cannot be used again, so nothing is rolled back.
-pub(super) fn apply(world: &InitContext, start: &WorkloadSpec, volumes: &[Mount]) -> Result<ExecEnvironment, StartError> {
+pub(super) fn apply(world: &InitContext, start: &WorkloadSpec, volumes: &Volumes) -> Result<ExecEnvironment, StartError> {
     let fail = |step| move |message| StartError { step, message };
-    let has_mounts = !(volumes.is_empty() && start.mounts.is_empty() && start.tmpfs.is_empty() && start.files.is_empty());
+    let has_mounts =
+        !(volumes.of_image.is_empty() && start.mounts.is_empty() && start.tmpfs.is_empty() && start.files.is_empty());
     if world.isolated {
-        image_volumes::apply(world, volumes, &start.user).map_err(fail(StartStep::Mount))?;
+        image_volumes::apply(world, &volumes.of_image, &start.user).map_err(fail(StartStep::Mount))?;
         network::apply(start.network.as_ref()).map_err(fail(StartStep::Network))?;
         hosts_file::apply(start).map_err(fail(StartStep::Network))?;
-        mounts::apply(world, start).map_err(fail(StartStep::Mount))?;
+        mounts::apply(world, start, &volumes.own).map_err(fail(StartStep::Mount))?;
         files::apply(&start.files).map_err(fail(StartStep::File))?;
     } else if has_mounts || start.network.is_some() {
         return Err(fail(StartStep::Mount)("mounts, files and networks need an init with its own namespaces".to_owned()));

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 
-use ring_guest::{Mount, Source, StartError, StartStep, WorkloadExit, WorkloadSpec};
+use ring_guest::{Source, StartError, StartStep, Volumes, WorkloadExit, WorkloadSpec};
 use rustix::process::WaitStatus;
 
 use super::exec_stub::{ExecEnvironment, Input, command, wait_executed};
@@ -16,7 +16,7 @@ use super::reaper::SpawnedProcess;
 use super::{proc, setup, stats};
 
 /// Starts the workload, unless one was started before.
-pub(super) fn start(guest: &Arc<Guest>, start: Box<WorkloadSpec>, image_volumes: Vec<Mount>) {
+pub(super) fn start(guest: &Arc<Guest>, start: Box<WorkloadSpec>, volumes: Volumes) {
     let first = guest.change(|inner| {
         let first = matches!(inner.phase, Phase::Waiting);
         if first {
@@ -28,7 +28,7 @@ pub(super) fn start(guest: &Arc<Guest>, start: Box<WorkloadSpec>, image_volumes:
         return;
     }
     let own = Arc::clone(guest);
-    let started = Builder::new().name("workload".to_owned()).spawn(move || supervise(&own, &start, &image_volumes));
+    let started = Builder::new().name("workload".to_owned()).spawn(move || supervise(&own, &start, &volumes));
     if let Err(error) = started {
         set_failed(
             guest,
@@ -37,9 +37,9 @@ pub(super) fn start(guest: &Arc<Guest>, start: Box<WorkloadSpec>, image_volumes:
     }
 }
 
-fn supervise(guest: &Arc<Guest>, start: &WorkloadSpec, image_volumes: &[Mount]) {
+fn supervise(guest: &Arc<Guest>, start: &WorkloadSpec, volumes: &Volumes) {
     let killed_before = stats::oom_kills();
-    let running = match launch(guest, start, image_volumes) {
+    let running = match launch(guest, start, volumes) {
         Ok(running) => running,
         Err(failed) => return set_failed(guest, failed),
     };
@@ -64,7 +64,7 @@ struct RunningWorkload {
     writers: PipeWriter,
 }
 
-fn launch(guest: &Arc<Guest>, start: &WorkloadSpec, image_volumes: &[Mount]) -> Result<RunningWorkload, StartError> {
+fn launch(guest: &Arc<Guest>, start: &WorkloadSpec, volumes: &Volumes) -> Result<RunningWorkload, StartError> {
     let failure =
         |what: &str, error: &std::io::Error| StartError { step: StartStep::Execute, message: format!("{what}: {error}") };
     if start.argv.first().is_none_or(String::is_empty) {
@@ -73,7 +73,7 @@ fn launch(guest: &Arc<Guest>, start: &WorkloadSpec, image_volumes: &[Mount]) -> 
             message: "no command: set one in the image or in the deployment".to_owned(),
         });
     }
-    let environment = Arc::new(setup::apply(&guest.context, start, image_volumes)?);
+    let environment = Arc::new(setup::apply(&guest.context, start, volumes)?);
     let (reader, writers) = pipe().map_err(|error| failure("pipe", &error))?;
     let mut spawned = execute(guest, start, &environment)?;
     let outputs = [

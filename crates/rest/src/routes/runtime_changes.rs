@@ -1,6 +1,7 @@
-//! Rejects mounts whose data is in the storage of another runtime. The old instance would stop, and the new one could not start.
+//! Rejects a runtime that cannot reach the data of a deployment, or that its nodes lack. The old instance would stop, and the new one could not start.
 
 use ring_api::manifest::{ParsedDeployment, ParsedManifest};
+use ring_planner::transfers::has_runtime;
 use ring_state::{Deployment, State, Volume};
 use ring_types::{Kind, MountSpec, Name, Rule, RuntimeKind, Specification, Violation, VolumeDriver};
 
@@ -8,7 +9,7 @@ pub(super) fn violations(manifest: &ParsedManifest, state: &State) -> Vec<Violat
     let check = |entry: &ParsedDeployment| {
         let spec = &entry.spec;
         let named = spec.volumes.iter().find_map(|mount| named_volume(manifest, state, spec, mount));
-        let message = named.or_else(|| anonymous_volume(state, spec))?;
+        let message = named.or_else(|| anonymous_volume(state, spec)).or_else(|| missing_runtime(state, spec))?;
         Some(Violation::new(format!("deployments.{}.runtime", entry.label), "deployment.runtime", Rule::Mismatch, message))
     };
     manifest.deployments.iter().filter_map(check).collect()
@@ -66,4 +67,23 @@ fn anonymous_volume(state: &State, spec: &Specification) -> Option<String> {
             spec.name
         )
     })
+}
+
+/// A new deployment may wait for a node, but a running worker would be down meanwhile.
+fn missing_runtime(state: &State, spec: &Specification) -> Option<String> {
+    let runtime = spec.runtime;
+    let current = state
+        .deployment_named(&spec.namespace, &spec.name)
+        .filter(|one| one.spec.kind == Kind::Worker && one.spec.runtime != runtime)?;
+    let hosts: Vec<_> = state.live_instances_of(current.id).filter_map(|instance| state.node(instance.node)).collect();
+    let lacking = hosts.iter().find(|node| !has_runtime(node, runtime))?;
+    let folder = spec
+        .data_folders()
+        .find(|mount| spec.stays_with_data() && current.spec.data_folders().any(|old| old.source == mount.source));
+    let reason = match folder {
+        Some(folder) => format!("the host folder {} is on node '{}', which lacks {runtime}", folder.source, lacking.name),
+        None if state.nodes().any(|node| has_runtime(node, runtime)) => return None,
+        None => format!("no node has a working {runtime}"),
+    };
+    Some(format!("{reason}: keep the runtime, or install it; `ring node inspect {}` shows what is missing", lacking.name))
 }

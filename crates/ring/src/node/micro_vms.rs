@@ -5,8 +5,8 @@ use std::path::Path;
 use futures::future::BoxFuture;
 use ring_cli::{Finding, HostChecks};
 use ring_config::{ConfigFile, RuntimeSection};
-use ring_runtime_vm::requirements::{Requirement, RequirementPaths, Severity, requirements};
-use ring_runtime_vm::{SettingError, Settings, VmConfig};
+use ring_runtime_vm::requirements::{Requirement, Severity, requirements};
+use ring_runtime_vm::{SettingError, Settings, VmConfig, trial_boot};
 use ring_server::node::AgentHost;
 use ring_telemetry::{Sources, Telemetry};
 use ring_types::network::{PathResult, TunnelStatus};
@@ -55,10 +55,14 @@ impl HostChecks for Drivers {
     fn micro_vms<'a>(&'a self, section: &'a RuntimeSection, data_dir: &'a Path) -> BoxFuture<'a, Vec<Finding>> {
         Box::pin(async move {
             match settings(section).config(&data_dir.join(AgentHost::DIR).join(DIR)) {
-                Ok(config) => requirements(&RequirementPaths::from(&config)).await.into_iter().map(finding).collect(),
+                Ok(config) => findings(&config).await,
                 Err(error) => vec![Finding { name: "configuration".to_owned(), result: Err(error.to_string()), required: true }],
             }
         })
+    }
+
+    fn uses_micro_vms(&self, section: &RuntimeSection) -> bool {
+        config(section, Path::new("/")).is_ok_and(|config| config.is_some())
     }
 
     fn invalid_settings(&self, file: &ConfigFile) -> Vec<String> {
@@ -82,6 +86,17 @@ impl HostChecks for Drivers {
     fn paths(&self, data_dir: &Path) -> Vec<PathResult> {
         super::network::check_paths(data_dir)
     }
+}
+
+/// Only a boot shows that the processor, the VMM and the kernel work together.
+async fn findings(config: &VmConfig) -> Vec<Finding> {
+    let mut all: Vec<_> = requirements(config).await.into_iter().map(finding).collect();
+    if all.iter().all(|one| one.result.is_ok() || !(one.required || ["kernel", "mke2fs"].contains(&one.name.as_str()))) {
+        let result =
+            trial_boot(config).await.map(|taken| format!("a guest has started its program after {:.2} s", taken.as_secs_f32()));
+        all.push(Finding { name: "boot".to_owned(), result, required: true });
+    }
+    all
 }
 
 fn finding(requirement: Requirement) -> Finding {

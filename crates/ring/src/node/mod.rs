@@ -48,6 +48,9 @@ pub(super) const THAW_GUARD: &str = "__thaw";
 /// Hidden subcommand that starts the log trimmer of a micro-VM.
 const VM_LOG_TRIMMER: &str = "__vm-keeper";
 
+/// Hidden subcommand that serves the published ports of a micro-VM.
+const VM_FORWARDER: &str = "__vm-ports";
+
 /// Hidden subcommand that starts the network process.
 const NETWORK: &str = "__network";
 
@@ -93,6 +96,10 @@ pub(super) fn run_helper() -> Option<ExitCode> {
         logging::start();
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         return Some(ring_ingress::process_main(args));
+    }
+    if first == OsStr::new(VM_FORWARDER) {
+        become_helper(c"ring-vm-ports", "machines");
+        return Some(ring_runtime_vm::net::forwarder_main());
     }
     (first == OsStr::new(VM_LOG_TRIMMER)).then(|| {
         become_helper(c"ring-vm-logs", "machines");

@@ -31,6 +31,9 @@ pub(super) async fn all(settings: &NodeSettings, host: &AgentHost) -> anyhow::Re
     }
     if let Some(mut config) = micro_vms::config(section, &host.data_dir)? {
         config.log_trimmer_command = vec![SELF.into(), super::VM_LOG_TRIMMER.into()];
+        if let Some(network) = &mut config.network {
+            network.forwarder_command = vec![SELF.into(), super::VM_FORWARDER.into()];
+        }
         let runtime = VmRuntime::new(config).await.map_err(|e| anyhow::anyhow!("{}", e.message));
         found.push(Arc::new(runtime.context("cannot start the runtime for micro-VMs")?));
     }

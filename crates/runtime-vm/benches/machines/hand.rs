@@ -49,6 +49,7 @@ impl DirectVmm {
         let (mut guest, _) = listener.accept().unwrap();
         assert!(matches!(hear(&mut guest), ToHost::Hello(_)));
         say(&mut guest, &ToGuest::Welcome(Welcome { version: VERSION, offset: 0 }));
+        say(&mut guest, &ToGuest::HostTime { at: ring_runtime::now().0.try_into().unwrap() });
         say(&mut guest, &ToGuest::Start(Box::new(WorkloadSpec { argv: vec!["app".to_owned()], ..WorkloadSpec::default() })));
         assert!(matches!(hear(&mut guest), ToHost::Started { .. }));
         (begun.elapsed(), Self { child, guest, _dir: dir })
@@ -69,6 +70,11 @@ impl DirectVmm {
     }
 }
 
+/// The same as with the runtime, because the guest needs time for each byte of it.
+fn cmdline() -> String {
+    format!("{} {CMDLINE}", ring_runtime_vm::INIT_CMDLINE)
+}
+
 fn say(guest: &mut UnixStream, message: &ToGuest) {
     write_frame(guest, message).unwrap();
 }
@@ -78,7 +84,7 @@ fn hear(guest: &mut UnixStream) -> ToHost {
 }
 
 fn arguments(command: &mut Command, booted: &VmFiles, dir: &Path) {
-    command.arg("--kernel").arg(&booted.kernel).args(["--cmdline", CMDLINE, "--cpus", "boot=1"]);
+    command.arg("--kernel").arg(&booted.kernel).args(["--cmdline", &cmdline(), "--cpus", "boot=1"]);
     command.arg("--memory").arg(format!("size={MEMORY},shared=on"));
     command.arg("--disk").arg(format!("path={},readonly=on,image_type=raw", booted.disk.display()));
     command.arg("--vsock").arg(format!("cid=3,socket={}", dir.join("vsock").display()));
@@ -91,7 +97,7 @@ fn calls(booted: &VmFiles, dir: &Path) {
         std::thread::sleep(Duration::from_millis(1));
     }
     let config = json!({
-        "payload": { "kernel": booted.kernel, "cmdline": CMDLINE },
+        "payload": { "kernel": booted.kernel, "cmdline": cmdline() },
         "cpus": { "boot_vcpus": 1, "max_vcpus": 1 },
         "memory": { "size": MEMORY, "shared": true },
         "disks": [{ "path": booted.disk, "readonly": true, "image_type": "Raw" }],

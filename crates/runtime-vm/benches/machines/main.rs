@@ -113,9 +113,15 @@ async fn one(ours: &RingRuntime, booted: &VmFiles, times: usize) -> Table {
     let (mut own, mut api, mut line) = (Timings::default(), Timings::default(), Timings::default());
     for round in 0..times {
         out::progress(&format!("one machine, {} of {times}", round + 1));
-        let (running, job) = ours.start().await;
-        own.add(running, ours.stop(&job).await);
-        for (how, taken) in [(ConfigMethod::Api, &mut api), (ConfigMethod::CommandLine, &mut line)] {
+        // The kernel still works for the previous machine, so each method follows each other one.
+        let mut methods = [(None, &mut own), (Some(ConfigMethod::Api), &mut api), (Some(ConfigMethod::CommandLine), &mut line)];
+        methods.swap(1, 1 + round % 2);
+        for (how, taken) in methods {
+            let Some(how) = how else {
+                let (running, job) = ours.start().await;
+                taken.add(running, ours.stop(&job).await);
+                continue;
+            };
             let booted = booted.clone();
             let (running, gone) = blocking(move || {
                 let (running, machine) = DirectVmm::start(&booted, how);

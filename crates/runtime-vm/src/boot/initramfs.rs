@@ -13,24 +13,17 @@ use sha2::{Digest, Sha256};
 const INIT: &[u8] = include_bytes!(env!("RING_GUEST_INIT"));
 
 /// Prefix of the file name.
-const FILE_PREFIX: &str = "init-";
+pub(super) const FILE_PREFIX: &str = "init-";
 
 /// File type bits of an entry.
 const FILE: u32 = 0o100_000;
 const DIRECTORY: u32 = 0o040_000;
 const CHARACTER_DEVICE: u32 = 0o020_000;
 
-/// Returns the size of the built-in init in bytes.
-pub fn init_size() -> usize {
-    INIT.len()
-}
-
-/// Writes the initramfs to `dir` if it is missing, and returns its path. The file name contains a hash of the content. So agents
-/// of different versions do not overwrite each other's files.
+/// Writes the initramfs to `dir` if it is missing, and returns its path. The file name contains a hash of the content.
 ///
 /// The init loads the files in `modules` first, in any order. Kernels need this if virtio, vsock, ext4 or overlayfs are modules.
-/// Compressed modules work only if the kernel can decompress them.
-pub fn initramfs(dir: &Path, modules: &[PathBuf]) -> io::Result<PathBuf> {
+pub(super) fn initramfs(dir: &Path, modules: &[PathBuf]) -> io::Result<PathBuf> {
     let archive = archive(modules)?;
     let hash = hex::encode(&Sha256::digest(&archive)[..16]);
     let path = dir.join(format!("{FILE_PREFIX}{hash}.cpio"));
@@ -64,7 +57,7 @@ fn archive(modules: &[PathBuf]) -> io::Result<Vec<u8>> {
             let path = path.display();
             io::Error::new(error.kind(), format!("server.runtime.cloud_hypervisor.kernel_modules: {path}: {error}"))
         };
-        let content = fs::read(path).map_err(with_path)?;
+        let content = super::read_uncompressed(path).map_err(with_path)?;
         archive.add(&format!("modules/{number:03}-{name}"), FILE | 0o644, (0, 0), &content)?;
     }
     archive.finish()

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use ring_guest::{SecretFile, ToGuest, WorkloadSpec};
+use ring_guest::{SecretFile, ToGuest, Volumes, WorkloadSpec};
 use ring_runtime::{RuntimeError, RuntimeErrorKind, file_mode};
-use ring_types::{InstanceId, StartFailure, UserConfig};
+use ring_types::{InstanceId, MountSpec, Permission, StartFailure, UserConfig, VolumeKind};
 
 use crate::image::rootfs::RootImage;
 use crate::instance::record::{BootSource, GuestDevices, InstanceRecord};
@@ -47,9 +47,15 @@ pub(crate) fn workload_spec(
 /// Returns the message that starts a workload.
 pub(crate) fn message(record: &InstanceRecord, mut workload: WorkloadSpec) -> ToGuest {
     let of_image = &record.image_volumes.destinations;
-    let volumes: Vec<_> = workload.mounts.extract_if(.., |mount| of_image.contains(&mount.destination)).collect();
+    let is_own_volume = |mount: &&MountSpec| {
+        (mount.kind, mount.permission) == (VolumeKind::Volume, Permission::ReadWrite) && !of_image.contains(&mount.destination)
+    };
+    let volumes = Volumes {
+        of_image: workload.mounts.extract_if(.., |mount| of_image.contains(&mount.destination)).collect(),
+        own: record.spec.volumes.iter().filter(is_own_volume).map(|mount| mount.destination.clone()).collect(),
+    };
     let workload = Box::new(workload);
-    if volumes.is_empty() { ToGuest::Start(workload) } else { ToGuest::StartWithImageVolumes { workload, volumes } }
+    if volumes == Volumes::default() { ToGuest::Start(workload) } else { ToGuest::StartWithVolumes { workload, volumes } }
 }
 
 /// Error if the secrets of a prepared instance are missing, after a restart of the host or without a tmpfs.

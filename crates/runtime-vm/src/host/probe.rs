@@ -9,7 +9,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use crate::config::VmConfig;
-use crate::host::requirements::{self, RequirementPaths};
+use crate::host::requirements;
 
 /// Longest wait for a program to print its version.
 const PROGRAM_TIMEOUT: Duration = Duration::from_secs(10);
@@ -42,8 +42,7 @@ impl HostProbe {
 
     pub(crate) async fn probe(&self) -> RuntimeReport {
         let report = |version, problem| RuntimeReport { kind: RuntimeKind::CloudHypervisor, version, problem };
-        let paths = RequirementPaths::from(&*self.config);
-        let checks = async { tokio::join!(requirements::requirements(&paths), self.version()) };
+        let checks = async { tokio::join!(requirements::requirements(&self.config), self.version()) };
         let Ok((all, version)) = timeout(REPORT_TIMEOUT, checks).await else {
             let reason =
                 format!("cannot check the requirements of micro-VMs: no result within {} seconds", REPORT_TIMEOUT.as_secs());

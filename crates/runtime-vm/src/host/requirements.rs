@@ -4,7 +4,7 @@ mod directories;
 mod kernel;
 
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -18,45 +18,6 @@ use crate::storage::shares::{self, SharesConfig};
 
 /// Longest wait for a program to print its version.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// Programs, files and directories to check.
-#[derive(Clone, Debug)]
-pub struct RequirementPaths {
-    /// Path of `cloud-hypervisor`, or a name to search.
-    pub binary: PathBuf,
-    /// Kernel for OCI images, and for disk images without firmware.
-    pub kernel: Option<PathBuf>,
-    /// Firmware for disk images.
-    pub firmware: Option<PathBuf>,
-    /// KVM device of the kernel.
-    pub kvm: PathBuf,
-    /// Kernel modules that guests load.
-    pub modules: Vec<PathBuf>,
-    /// Configuration of volumes and bind mounts.
-    pub shares: SharesConfig,
-    /// Guests have a network.
-    pub network: bool,
-    /// Directory for sockets.
-    pub socket_dir: PathBuf,
-    /// Directory for all other files.
-    pub data_dir: PathBuf,
-}
-
-impl From<&VmConfig> for RequirementPaths {
-    fn from(config: &VmConfig) -> Self {
-        Self {
-            binary: config.binary.clone(),
-            kernel: config.kernel.clone(),
-            firmware: config.firmware.clone(),
-            kvm: config.kvm.clone(),
-            modules: config.modules.clone(),
-            shares: config.shares.clone(),
-            network: config.network.is_some(),
-            socket_dir: config.socket_dir.clone(),
-            data_dir: config.data_dir.clone(),
-        }
-    }
-}
 
 /// Effect of a missing requirement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -106,17 +67,17 @@ impl Requirement {
 }
 
 /// Checks all requirements in the order in which users should solve them. Takes at most a few seconds, and changes nothing.
-pub async fn requirements(paths: &RequirementPaths) -> Vec<Requirement> {
-    let checks = async { tokio::join!(vmm(&paths.binary), virtiofsd(&paths.shares), directories::directories(paths)) };
+pub async fn requirements(config: &VmConfig) -> Vec<Requirement> {
+    let checks = async { tokio::join!(vmm(&config.binary), virtiofsd(&config.shares), directories::directories(config)) };
     let (binary, virtiofsd, places) = checks.await;
-    let mut all = vec![binary, kvm(&paths.kvm), kernel::capabilities(paths.network)];
-    if paths.network {
+    let mut all = vec![binary, kvm(&config.kvm), kernel::capabilities(config.network.is_some())];
+    if config.network.is_some() {
         all.extend([tun(), packet_filter(), forwarding()]);
     }
     all.push(places);
-    all.push(kernel::kernel(paths));
-    all.extend(kernel::modules(paths));
-    all.extend([kernel::firmware(paths), virtiofsd, mke2fs()]);
+    all.push(kernel::kernel(config));
+    all.extend(kernel::modules(config));
+    all.extend([kernel::firmware(config), virtiofsd, mke2fs()]);
     all
 }
 
@@ -218,7 +179,7 @@ async fn virtiofsd(config: &SharesConfig) -> Requirement {
         Err(reason) => Err(reason),
     };
     let without = "micro-VMs have no volumes or bind mounts, and a restart loses the files in a VOLUME of an image";
-    let remedy = "apt install virtiofsd (Debian 13), or cargo install virtiofsd; for another path, set \
+    let remedy = "apt install virtiofsd (Debian 13, Ubuntu 24.04), or cargo install virtiofsd; for another path, set \
                   server.runtime.cloud_hypervisor.virtiofsd_path";
     Requirement::new("virtiofsd", found, Severity::Optional, without, remedy).configured(config.program.is_some())
 }

@@ -32,7 +32,7 @@ struct Size {
 }
 
 /// Creates `disk` with the content of `dir`. Dropping the future ends the program.
-pub(super) async fn create_ext4(dir: PathBuf, disk: &Path) -> io::Result<()> {
+pub(crate) async fn create_ext4(dir: PathBuf, disk: &Path) -> io::Result<()> {
     let size = tokio::task::spawn_blocking(move || measure(&dir).map(|size| (dir, size))).await.map_err(io::Error::other)??;
     let (dir, size) = size;
     let missing = || io::Error::new(io::ErrorKind::NotFound, format!("{PROGRAM} not found on this host; install e2fsprogs"));

@@ -78,6 +78,9 @@ pub(crate) struct VmmRecord {
     pub(crate) at: Timestamp,
     pub(crate) afterwards: ExitBehaviour,
     pub(crate) wiring: GuestDevices,
+    /// False for a guest that an earlier release has booted.
+    #[serde(default)]
+    pub(crate) accepts_time: bool,
 }
 
 /// Devices of the guest, and the data that the guest needs for them.

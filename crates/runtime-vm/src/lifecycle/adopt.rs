@@ -125,7 +125,7 @@ impl Adopter {
         self.starter.resources.memory.adopt(instance, record.memory);
         self.starter.resources.devices.reattach(instance).await;
         if vmm.process.alive() {
-            self.starter.start_log_trimmer(instance, vmm.process).await;
+            self.starter.ensure_log_trimmer(instance, vmm.process).await;
         }
         let log_file = self.starter.open_log(instance, &record.boot).await?;
         let image = starting.guest.is_some();

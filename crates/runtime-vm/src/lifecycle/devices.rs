@@ -27,8 +27,6 @@ pub(crate) struct DeviceManager {
     config_disks: ConfigDisks,
     /// None if guests have no network.
     network: Option<Network>,
-    /// Init of ring, for OCI images.
-    initramfs: Option<PathBuf>,
 }
 
 impl DeviceManager {
@@ -38,7 +36,6 @@ impl DeviceManager {
             shares: config.shares.clone(),
             config_disks: ConfigDisks::new(config.config_disk_dir.clone()),
             network: config.network.clone().map(Network::new).transpose()?,
-            initramfs: config.initramfs.clone(),
         })
     }
 
@@ -85,10 +82,7 @@ impl DeviceManager {
             guest_devices.tap = Some(attached.tap.clone());
         }
         match &record.boot {
-            BootSource::Image(image) => {
-                devices.disks.push((image.disk.clone(), true));
-                devices.initramfs = self.initramfs.clone();
-            }
+            BootSource::Image(image) => devices.disks.push((image.disk.clone(), true)),
             BootSource::Disk(_) => {
                 devices.disks.push((dir.disk(), false));
                 devices.disks.push((self.write_config_disk(instance, record, &guest_devices, attached).await?, true));
@@ -133,6 +127,13 @@ impl DeviceManager {
             && let Err(error) = network.adopt(instance).await
         {
             tracing::error!(%instance, %error, "cannot restore the network or the ports of a running instance");
+        }
+    }
+
+    /// See [`Network::keep_forwarding`].
+    pub(crate) async fn keep_forwarding(&self, instance: InstanceId) {
+        if let Some(network) = &self.network {
+            network.keep_forwarding(instance).await;
         }
     }
 

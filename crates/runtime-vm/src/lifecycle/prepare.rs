@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ring_runtime::{Prepared, RuntimeError, RuntimeErrorKind, Workload, remove_all};
-use ring_types::{StartFailure, VolumeKind};
+use ring_types::{Memory, StartFailure, VolumeKind};
 
 use super::resources::VmResources;
 use crate::config::HostResources;
@@ -26,6 +26,8 @@ const DISK_IMAGE_PREFIX: char = '/';
 
 pub(crate) struct Preparer {
     pub(crate) host: HostResources,
+    /// The least memory with which an OCI image boots.
+    pub(crate) min_memory: Memory,
     pub(crate) shares: SharesConfig,
     pub(crate) rootfs: Arc<dyn RootfsProvider>,
     pub(crate) instances: Arc<Instances>,
@@ -39,6 +41,7 @@ impl Preparer {
             return self.prepared_digest(workload).await;
         }
         let (cpus, memory) = memory_budget::allocation(&workload.spec.resources, self.host);
+        let memory = if workload.spec.image.starts_with(DISK_IMAGE_PREFIX) { memory } else { memory.max(self.min_memory) };
         memory_budget::check_capacity(self.host, (cpus, memory))?;
         self.resources.devices.check(workload)?;
         check_files(workload)?;

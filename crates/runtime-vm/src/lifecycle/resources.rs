@@ -37,19 +37,36 @@ impl VmResources {
     /// reserved.
     pub(crate) async fn remove_vm(&self, instance: InstanceId) -> Result<(), RuntimeError> {
         let dir = self.instances.dir(instance);
-        let (observed_dir, found) = (dir.clone(), dir.clone());
-        let vmm = blocking(move || record::read::<VmmRecord>(&observed_dir.vmm())).await?;
+        let read = move || Ok((record::read::<VmmRecord>(&dir.vmm())?, dir.sockets().exists().then_some(dir)));
+        let (vmm, with_sockets) = blocking(read).await?;
+        self.end_vmm(instance, vmm.as_ref()).await?;
+        // A VMM can exist whose record was not written. The search reads the arguments of all processes of the host.
+        if let Some(dir) = with_sockets {
+            for stray in blocking(move || Ok(vmm::find(&dir))).await? {
+                vmm::kill_after(stray, Duration::ZERO).await;
+            }
+        }
+        self.remove_devices(instance).await
+    }
+
+    /// Like [`Self::remove_vm`], for the machine that supervises the only VMM of the instance.
+    pub(crate) async fn remove_known_vm(&self, instance: InstanceId, vmm: &VmmRecord) -> Result<(), RuntimeError> {
+        self.end_vmm(instance, Some(vmm)).await?;
+        self.remove_devices(instance).await
+    }
+
+    async fn end_vmm(&self, instance: InstanceId, vmm: Option<&VmmRecord>) -> Result<(), RuntimeError> {
         if let Some(vmm) = vmm.filter(|vmm| vmm.boot == proc::boot_id())
             && !vmm::terminate(vmm.process, &self.api(instance)).await
         {
             let message = format!("cannot end the VMM of instance {instance} (process {})", vmm.process.pid);
             return Err(RuntimeError::new(RuntimeErrorKind::Other, message));
         }
-        // If sockets exist, a VMM can exist whose record was not written.
-        let strays = blocking(move || Ok(if found.sockets().exists() { vmm::find(&found) } else { Vec::new() })).await?;
-        for stray in strays {
-            vmm::kill_after(stray, Duration::ZERO).await;
-        }
+        Ok(())
+    }
+
+    async fn remove_devices(&self, instance: InstanceId) -> Result<(), RuntimeError> {
+        let dir = self.instances.dir(instance);
         self.devices.detach(instance).await?;
         blocking(move || remove_all(dir.sockets())).await
     }

@@ -10,6 +10,7 @@ use ring_runtime_host::proc;
 use ring_types::{ExitOutcome, InstanceId, StartFailure, UnknownExit};
 
 use super::resources::VmResources;
+use crate::boot::GuestBoot;
 use crate::config::VmConfig;
 use crate::host::files::{blocking, make_dir, remove_file};
 use crate::host::probe::{HostProbe, no_program};
@@ -25,6 +26,7 @@ use crate::vmm::machine_config;
 
 pub(crate) struct Starter {
     pub(crate) config: Arc<VmConfig>,
+    pub(crate) boot: GuestBoot,
     pub(crate) probe: Arc<HostProbe>,
     pub(crate) instances: Arc<Instances>,
     pub(crate) resources: Arc<VmResources>,
@@ -59,10 +61,14 @@ impl Starter {
 
     /// Boots the VM. After an error, all resources are removed, and nothing was executed.
     async fn boot(&self, instance: InstanceId) -> Result<(), RuntimeError> {
-        let path = self.instances.dir(instance).record();
-        let record = blocking(move || record::read::<InstanceRecord>(&path)).await?.ok_or_else(|| not_found(instance))?;
-        // Removes the resources of an interrupted attempt.
-        self.resources.remove_vm(instance).await?;
+        let dir = self.instances.dir(instance);
+        // A start creates the directory of the sockets first, and the removal of a VM deletes it last.
+        let read = move || Ok((record::read::<InstanceRecord>(&dir.record())?, dir.sockets().exists() || dir.vmm().exists()));
+        let (record, was_attempted) = blocking(read).await?;
+        let record = record.ok_or_else(|| not_found(instance))?;
+        if was_attempted {
+            self.resources.remove_vm(instance).await?;
+        }
         self.resources.memory.reserve(self.config.host, instance, record.memory)?;
         let booted = self.try_boot(instance, record).await;
         if booted.is_err() {
@@ -75,6 +81,10 @@ impl Starter {
     async fn try_boot(&self, instance: InstanceId, record: InstanceRecord) -> Result<(), RuntimeError> {
         let refuse = |message: String| start_error(instance, StartFailure::Create, &message);
         let program = self.config.program().ok_or_else(|| refuse(no_program(&self.config)))?;
+        let payload = match record.boot {
+            BootSource::Image(_) => machine_config::image_payload(&self.config, self.boot.files().await.map_err(refuse)?),
+            BootSource::Disk(_) => machine_config::disk_payload(&self.config).map_err(refuse)?,
+        };
         let dir = self.instances.dir(instance);
         let new_dir = dir.clone();
         blocking(move || {
@@ -84,28 +94,38 @@ impl Starter {
         })
         .await?;
         let (guest_devices, devices) = self.resources.devices.attach(instance, &record).await?;
-        let payload = machine_config::payload(&self.config, &record.boot, &devices).map_err(refuse)?;
         let exit_behaviour = self.exit_behaviour(&record, &program).await;
-        let process = vmm::start(&self.config, &program, &dir, exit_behaviour)
+        // The call returns when the program runs, which takes long on a busy host.
+        let (config, own_dir, own_program) = (Arc::clone(&self.config), dir.clone(), program.clone());
+        let process = blocking(move || Ok(vmm::start(&config, &own_program, &own_dir, exit_behaviour)))
+            .await?
             .map_err(|error| refuse(format!("cannot execute '{}': {error}", program.display())))?;
-        self.start_log_trimmer(instance, process).await;
         let vmm = VmmRecord {
             boot: proc::boot_id(),
             process,
             at: ring_runtime::now(),
             afterwards: exit_behaviour,
             wiring: guest_devices,
+            accepts_time: true,
         };
         let (path, written) = (dir.vmm(), vmm.clone());
-        blocking(move || record::write(&path, &written)).await?;
         let api = self.resources.api(instance);
         let failed = |error: VmmApiError| api_error(instance, &error, &vmm::log_tail(&dir));
-        tokio::select! {
-            ready = api.wait_ready() => ready.map(drop).map_err(failed)?,
-            () = proc::wait_exit(process) => return Err(refuse(format!("the VMM exited during its start{}", vmm::log_tail(&dir)))),
-        }
-        api.create(&machine_config::vm_config(payload, &record, &devices, &dir)).await.map_err(failed)?;
-        let log_file = self.open_log(instance, &record.boot).await?;
+        let create = async {
+            tokio::select! {
+                ready = api.wait_ready() => ready.map(drop).map_err(failed)?,
+                () = proc::wait_exit(process) => return Err(refuse(format!("the VMM exited during its start{}", vmm::log_tail(&dir)))),
+            }
+            api.create(&machine_config::vm_config(payload, &record, &devices, &dir)).await.map_err(failed)
+        };
+        // The files are written while the VMM starts. All have to end before a cleanup.
+        let (recorded, log_file, created, ()) = tokio::join!(
+            blocking(move || record::write(&path, &written)),
+            self.open_log(instance, &record.boot),
+            create,
+            self.spawn_log_trimmer(instance, process, log_trimmer::start),
+        );
+        let log_file = recorded.and(created).and(log_file)?;
         if let Some(warning) = &record.image_volumes.warning {
             tracing::warn!(%instance, "{warning}");
             log_file.add_note(ring_runtime::now(), warning.clone()).await;
@@ -122,10 +142,14 @@ impl Starter {
         }
     }
 
-    /// Starts the log trimmer of a VMM. Without it, the log files grow without limit.
-    pub(crate) async fn start_log_trimmer(&self, instance: InstanceId, vmm: proc::ProcessId) {
+    /// Starts the log trimmer of a VMM, unless it is running. Without it, the log files grow without limit.
+    pub(crate) async fn ensure_log_trimmer(&self, instance: InstanceId, vmm: proc::ProcessId) {
+        self.spawn_log_trimmer(instance, vmm, log_trimmer::ensure).await;
+    }
+
+    async fn spawn_log_trimmer(&self, instance: InstanceId, vmm: proc::ProcessId, spawn: log_trimmer::Spawn) {
         let (dir, config) = (self.instances.dir(instance), Arc::clone(&self.config));
-        if let Err(error) = blocking(move || log_trimmer::ensure(&config.log_trimmer_command, &dir, vmm)).await {
+        if let Err(error) = blocking(move || spawn(&config.log_trimmer_command, &dir, vmm)).await {
             tracing::warn!(%instance, %error, "cannot start the log trimmer; console output is unlimited while no agent runs");
         }
     }

@@ -32,15 +32,20 @@ const HOLE_SIZE: u64 = 1 << 20;
 /// Minimum time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Starts the log trimmer of an instance if it is not running. Does nothing if `command` is empty.
+pub(crate) type Spawn = fn(&[OsString], &InstanceDir, ProcessId) -> io::Result<()>;
+
+/// Starts the log trimmer of an instance if it is not running. This reads the arguments of all processes of the host.
 pub(crate) fn ensure(command: &[OsString], dir: &InstanceDir, vmm: ProcessId) -> io::Result<()> {
+    // Log trimmers of earlier VMMs are about to exit.
+    let of_vmm = proc::with_argument(&format_process(vmm));
+    let is_running = proc::with_argument(dir.run().as_os_str()).iter().any(|trimmer| of_vmm.contains(trimmer));
+    if is_running { Ok(()) } else { start(command, dir, vmm) }
+}
+
+/// Starts the log trimmer of a new VMM. Does nothing if `command` is empty.
+pub(crate) fn start(command: &[OsString], dir: &InstanceDir, vmm: ProcessId) -> io::Result<()> {
     let Some((program, first)) = command.split_first() else { return Ok(()) };
     let (run, of) = (dir.run(), format_process(vmm));
-    // Log trimmers of earlier VMMs are about to exit.
-    let instance_pids = proc::with_argument(&of);
-    if proc::with_argument(run.as_os_str()).iter().any(|trimmer| instance_pids.contains(trimmer)) {
-        return Ok(());
-    }
     let mut command = Command::new(program);
     command.args(first).arg(run).arg(of);
     command.stdout(Stdio::null()).stderr(Stdio::null());

@@ -44,6 +44,7 @@ impl Machine {
                 self.send(&ToGuest::OutputAck { offset });
             }
             ToHost::Heartbeat(measured) => {
+                self.send_time();
                 for reply in self.stats_requests.drain(..) {
                     // The requester may have stopped waiting.
                     let _ = reply.send(measured);
@@ -86,6 +87,8 @@ impl Machine {
         self.hello_received = true;
         self.send(&ToGuest::Welcome(Welcome { version: VERSION, offset: self.log_file.written() }));
         if let Some(start) = start {
+            // The guest has read its time in whole seconds.
+            self.send_time();
             self.send(&start);
         }
         if let Some(signal) = self.pending_signal.take() {
@@ -104,14 +107,15 @@ impl Machine {
     async fn record_start(&mut self, guest: String) -> Option<()> {
         let starting = StartRecord { boot: proc::boot_id(), guest: Some(guest), at: ring_runtime::now() };
         let (path, written) = (self.dir.starting(), starting.clone());
-        match blocking(move || record::write_new(&path, &written)).await {
+        // A record of another agent is also valid.
+        let write = move || Ok((record::write_new(&path, &written), record::read(&path).ok().flatten()));
+        let (created, stored) = blocking(write).await.ok()?;
+        match created {
             Ok(true) => {}
             Ok(false) => self.disconnect("its instance was already started"),
             Err(error) => self.disconnect(&format!("cannot record the start: {error}")),
         }
-        // A record of another agent is also valid.
-        let path = self.dir.starting();
-        self.starting = blocking(move || record::read(&path)).await.ok().flatten();
+        self.starting = stored;
         if self.starting.as_ref() != Some(&starting) {
             return None;
         }
@@ -135,6 +139,12 @@ impl Machine {
         let started_at = self.started.as_ref().map(|started| started.at);
         let started_at = started_at.or_else(|| self.starting.as_ref().map(|starting| starting.at)).unwrap_or(now).min(now);
         Timestamp(i64::try_from(at).unwrap_or(i64::MAX)).clamp(started_at, now)
+    }
+
+    fn send_time(&mut self) {
+        if self.vmm.accepts_time {
+            self.send(&ToGuest::HostTime { at: Self::now().0.try_into().unwrap_or_default() });
+        }
     }
 
     pub(super) fn send(&mut self, message: &ToGuest) {

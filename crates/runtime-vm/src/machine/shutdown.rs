@@ -44,7 +44,7 @@ impl Machine {
             }
         };
         let (machines, instance) = (Arc::clone(&self.machines), self.instance);
-        if let Err(error) = machines.resources.remove_vm(instance).await {
+        if let Err(error) = machines.resources.remove_known_vm(instance, &self.vmm).await {
             tracing::warn!(%instance, %error, "cannot remove all resources of the VM; the removal of the instance retries");
         }
         machines.resources.memory.release(instance);
@@ -101,6 +101,10 @@ impl Machine {
             is_refused || matches!(ending, MachineEnd::Exited(_) | MachineEnd::StartFailed(..) | MachineEnd::CommandFailed(..));
         let (outcome, at, detail) = Self::outcome(ending, killed);
         if let Some(detail) = &detail {
+            if outcome == ExitOutcome::Unknown(UnknownExit::VmLost) {
+                // Only the first part is no text of the guest.
+                tracing::warn!(instance = %self.instance, "{}", detail.split(';').next().unwrap_or_default());
+            }
             self.log_file.add_note(Self::now(), detail.clone()).await;
         }
         let started_at = self.started.as_ref().map(|started| started.at);

@@ -1,6 +1,7 @@
 //! Waits for events of a machine until it ends.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -8,6 +9,7 @@ use futures::stream::FuturesUnordered;
 use ring_guest::ToGuest;
 use ring_runtime::{LogSource, RuntimeError, RuntimeErrorKind};
 use tokio::time::{Instant, timeout};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::{Machine, MachineEnd, MachineRequest, Stage};
 use crate::guest::connection::GuestEvent;
@@ -39,11 +41,14 @@ enum MachineEvent {
 impl Machine {
     /// Handles events until the machine ends.
     pub(super) async fn supervise(&mut self) -> MachineEnd {
-        let run = self.dir.run();
-        let notice = DirWatch::new([Path::new(&run)]);
+        // The VMM writes each byte of the console separately, and only that of a disk image is output.
+        let watched = if self.is_image() { self.dir.events() } else { self.dir.run() };
+        let notice = DirWatch::new([Path::new(&watched)]);
         let vmm = proc::wait_exit(self.vmm.process);
         tokio::pin!(vmm);
         let mut served: FuturesUnordered<_> = self.share_daemons().await.into_iter().map(ShareDaemon::wait_exit).collect();
+        let (resources, instance) = (Arc::clone(&self.machines.resources), self.instance);
+        let _ports = AbortOnDropHandle::new(tokio::spawn(async move { resources.devices.keep_forwarding(instance).await }));
         let deadline = Instant::now() + self.machines.guest_timeout;
         // Earlier writes cause no notification, so the files are read first.
         let mut event = MachineEvent::FilesChanged;
@@ -99,7 +104,9 @@ impl Machine {
 
     /// Reads the new console output and events of the VMM.
     pub(super) async fn read_vmm_files(&mut self) -> Option<MachineEnd> {
-        self.read_console().await;
+        if !self.is_image() {
+            self.read_console().await;
+        }
         let mut events = self.events.clone();
         let read = blocking(move || events.read().map(|signs| (signs, events))).await;
         let (signs, events) = match read {
@@ -140,9 +147,7 @@ impl Machine {
             if piece.is_empty() {
                 return;
             }
-            if !self.is_image() {
-                self.log_file.append(Self::now(), LogSource::Stdout, offset, piece).await;
-            }
+            self.log_file.append(Self::now(), LogSource::Stdout, offset, piece).await;
         }
     }
 

@@ -64,6 +64,9 @@ impl Network {
 
     pub(super) async fn detach_locked(&self, state: &mut State, instance: InstanceId) -> io::Result<()> {
         let Some(record) = state.records.get(&instance) else { return Ok(()) };
+        if let Some(forwarder) = &record.forwarder {
+            forwarder.kill().await;
+        }
         HostNetwork::open()?.remove(&self.tap(record)).await?;
         self.files.delete_instance(instance)?;
         state.records.remove(&instance);
@@ -196,7 +199,15 @@ impl Network {
             Some(cluster) => u32::from(cluster.mtu),
             None => host.uplink_mtu().await?,
         };
-        Ok(TapRecord { namespace: namespace.to_string(), number, slot, ports: ports.to_vec(), mtu, cluster: cluster.cloned() })
+        Ok(TapRecord {
+            namespace: namespace.to_string(),
+            number,
+            slot,
+            ports: ports.to_vec(),
+            mtu,
+            cluster: cluster.cloned(),
+            forwarder: None,
+        })
     }
 
     pub(super) fn rules(&self, state: &State) -> Option<Rules> {

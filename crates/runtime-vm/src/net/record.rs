@@ -18,6 +18,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::ClusterGuest;
+use super::forwarder::Forwarder;
 
 /// Network record of an instance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +36,9 @@ pub(super) struct TapRecord {
     /// Settings in the cluster network. With them, the slot only names the tap.
     #[serde(default)]
     pub(super) cluster: Option<ClusterGuest>,
+    /// The last process that has served the ports.
+    #[serde(default)]
+    pub(super) forwarder: Option<Forwarder>,
 }
 
 /// Network record of the host.
@@ -80,6 +84,10 @@ impl RecordFiles {
 
     pub(super) fn save_instance(&self, instance: InstanceId, record: &TapRecord) -> io::Result<()> {
         self.write_file(&instance.to_string(), Some(record))
+    }
+
+    pub(super) fn path_of(&self, instance: InstanceId) -> PathBuf {
+        self.0.join(instance.to_string())
     }
 
     pub(super) fn delete_instance(&self, instance: InstanceId) -> io::Result<()> {
@@ -132,7 +140,15 @@ mod tests {
         assert_eq!(files.open().unwrap(), (None, BTreeMap::new()));
         let instance: InstanceId = "01890000-0000-7000-8000-0000deadbeef".parse().unwrap();
         let other: InstanceId = "01890000-0000-7000-8000-0000deadbee0".parse().unwrap();
-        let record = TapRecord { namespace: "a".to_owned(), number: 1, slot: 7, ports: Vec::new(), mtu: 1400, cluster: None };
+        let record = TapRecord {
+            namespace: "a".to_owned(),
+            number: 1,
+            slot: 7,
+            ports: Vec::new(),
+            mtu: 1400,
+            cluster: None,
+            forwarder: None,
+        };
         let settled =
             NetworkRecord { range: "10.0.0.0/24".parse().unwrap(), switched_on: Some(BTreeSet::from(["eth0".to_owned()])) };
         files.save_instance(instance, &record).unwrap();

@@ -12,14 +12,14 @@
 //! |---|---|
 //! | from a tap, with a source address that has no route to this tap | dropped |
 //! | from a tap to a blocked network, see [`super::blocked_networks`] | dropped, also after a changed destination |
-//! | from a tap to port 53 of a name server in a blocked network | redirected to the agent, see [`super::dns_relay`] |
+//! | from a tap to port 53 of a name server in a blocked network | redirected to the forwarder, see [`super::dns_relay`] |
 //! | from or to a tap, between two addresses of the cluster network | decided by the table `ring` |
 //! | from a tap to a tap of the same namespace | accepted |
 //! | from a tap to a tap of another namespace | dropped |
 //! | from a tap to a bridge of a container engine or other VMs | decided by the rules of the host |
 //! | from a tap to other networks | accepted, with the address of the host as source |
 //! | to a tap, as a reply | accepted |
-//! | to a tap, otherwise | dropped, because the agent forwards published ports |
+//! | to a tap, otherwise | dropped, because a process of the host forwards published ports |
 //! | from a tap to the host: reply, published port, or DNS of a configured name server | decided by the rules of the host |
 //! | from a tap to the host, within the cluster network: DNS, or the address of a process | decided by the table `ring` |
 //! | from a tap to the host, otherwise | dropped |

@@ -64,7 +64,7 @@ impl ImageVolumes {
     }
 }
 
-fn anonymous_mount(destination: &str) -> MountSpec {
+pub(crate) fn anonymous_mount(destination: &str) -> MountSpec {
     MountSpec {
         kind: VolumeKind::Volume,
         source: String::new(),

@@ -23,7 +23,7 @@ use crate::config::Timeouts;
 const MAX_REPLY: usize = 4 << 20;
 
 /// Interval between attempts to reach a VMM that is starting.
-const RETRY_INTERVAL: Duration = Duration::from_millis(5);
+const RETRY_INTERVAL: Duration = Duration::from_micros(100);
 
 /// Error of a request to the VMM.
 #[derive(Debug, thiserror::Error)]
@@ -79,10 +79,13 @@ impl VmmApi {
 
     /// Retries until the VMM replies. The socket can exist before the VMM accepts connections.
     pub(crate) async fn wait_ready(&self) -> Result<Ping, VmmApiError> {
-        let deadline = Instant::now() + self.timeouts.call;
+        let (begun, deadline) = (Instant::now(), Instant::now() + self.timeouts.call);
         loop {
             match self.get("vmm.ping", deadline.saturating_duration_since(Instant::now())).await {
-                Err(VmmApiError::Unreachable { .. }) if Instant::now() < deadline => tokio::time::sleep(RETRY_INTERVAL).await,
+                Err(VmmApiError::Unreachable { .. }) if Instant::now() < deadline => {
+                    // A VMM needs a few milliseconds. On a busy host, frequent attempts would slow it further.
+                    tokio::time::sleep(RETRY_INTERVAL + begun.elapsed() / 8).await;
+                }
                 other => return other,
             }
         }

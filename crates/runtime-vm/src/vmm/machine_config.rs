@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use ring_types::Memory;
 use serde_json::{Value, json};
 
+use crate::boot::BootFiles;
 use crate::config::VmConfig;
 use crate::instance::layout::InstanceDir;
 use crate::instance::record::{BootSource, InstanceRecord};
@@ -13,8 +14,8 @@ use crate::instance::record::{BootSource, InstanceRecord};
 const CID: u32 = 3;
 
 /// Kernel parameters for OCI images. The VMM writes the serial console to its standard output. After a panic, the guest restarts,
-/// and the VMM records this. Otherwise, a guest without pvpanic would hang unnoticed.
-const INIT_CMDLINE: &str = "console=ttyS0 panic=1 quiet";
+/// and the VMM records this. Otherwise, a guest without pvpanic would hang unnoticed. The self-tests of the ciphers only delay the boot.
+pub const INIT_CMDLINE: &str = "console=ttyS0 panic=1 quiet cryptomgr.notests";
 
 /// Kernel parameters for disk images without firmware. The first partition is the root.
 const DISK_CMDLINE: &str = "console=ttyS0 panic=1 root=/dev/vda1 rw";
@@ -25,8 +26,6 @@ const FS_QUEUE: u16 = 1024;
 /// Devices of a VM.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Devices {
-    /// Init of ring, for OCI images.
-    pub(crate) initramfs: Option<PathBuf>,
     /// Path of each disk, and whether it is read-only.
     pub(crate) disks: Vec<(PathBuf, bool)>,
     /// Tag and socket of each virtiofs share.
@@ -35,28 +34,26 @@ pub(crate) struct Devices {
     pub(crate) nets: Vec<(String, String)>,
 }
 
-/// Returns the boot configuration, or an error with the missing setting.
-pub(crate) fn payload(config: &VmConfig, boot: &BootSource, devices: &Devices) -> Result<Value, String> {
-    let cmdline = |own: &str| format!("{own} {}", config.cmdline).trim_end().to_owned();
-    match (boot, &config.firmware, &config.kernel) {
-        (BootSource::Image(_), _, Some(kernel)) => {
-            let mut payload = json!({ "kernel": kernel, "cmdline": cmdline(INIT_CMDLINE) });
-            if let Some(initramfs) = &devices.initramfs {
-                payload["initramfs"] = json!(initramfs);
-            }
-            Ok(payload)
-        }
-        (BootSource::Disk(_), Some(firmware), _) => Ok(json!({ "firmware": firmware })),
-        (BootSource::Disk(_), None, Some(kernel)) => Ok(json!({ "kernel": kernel, "cmdline": cmdline(DISK_CMDLINE) })),
-        (BootSource::Image(_), _, None) => {
-            let key = "server.runtime.cloud_hypervisor.kernel_path";
-            Err(format!("no kernel for OCI images: set {key} on this node"))
-        }
-        (BootSource::Disk(_), None, None) => {
+/// Returns the boot configuration of an OCI image.
+pub(crate) fn image_payload(config: &VmConfig, files: &BootFiles) -> Value {
+    json!({ "kernel": files.kernel, "initramfs": files.initramfs, "cmdline": cmdline(INIT_CMDLINE, config) })
+}
+
+/// Returns the boot configuration of a disk image, or an error with the missing setting. An installed kernel cannot mount the
+/// disk without its modules.
+pub(crate) fn disk_payload(config: &VmConfig) -> Result<Value, String> {
+    match (&config.firmware, &config.kernel) {
+        (Some(firmware), _) => Ok(json!({ "firmware": firmware })),
+        (None, Some(kernel)) => Ok(json!({ "kernel": kernel, "cmdline": cmdline(DISK_CMDLINE, config) })),
+        (None, None) => {
             let keys = "server.runtime.cloud_hypervisor.firmware_path or kernel_path";
             Err(format!("no firmware or kernel for disk images: set {keys} on this node"))
         }
     }
+}
+
+fn cmdline(own: &str, config: &VmConfig) -> String {
+    format!("{own} {}", config.cmdline).trim_end().to_owned()
 }
 
 /// Returns the body of `vm.create`.
@@ -100,18 +97,16 @@ mod tests {
 
     #[test]
     fn the_boot_configuration_depends_on_image_and_host() {
-        let image = BootSource::Disk(PathBuf::from("/images/web.raw"));
-        let devices = Devices::default();
         let bare = VmConfig::new("/data");
-        let refused = payload(&bare, &image, &devices).unwrap_err();
+        let refused = disk_payload(&bare).unwrap_err();
         assert!(refused.contains("firmware_path or kernel_path"), "{refused}");
         let kernel = VmConfig { kernel: Some(PathBuf::from("/boot/vmlinux")), ..bare };
-        let told = payload(&kernel, &image, &devices).unwrap();
+        let told = disk_payload(&kernel).unwrap();
         assert_eq!((&told["kernel"], &told["cmdline"]), (&json!("/boot/vmlinux"), &json!(DISK_CMDLINE)));
         let kernel = VmConfig { cmdline: "nosmt".to_owned(), ..kernel };
-        assert_eq!(payload(&kernel, &image, &devices).unwrap()["cmdline"], format!("{DISK_CMDLINE} nosmt"));
+        assert_eq!(disk_payload(&kernel).unwrap()["cmdline"], format!("{DISK_CMDLINE} nosmt"));
         let both = VmConfig { firmware: Some(PathBuf::from("/fw/CLOUDHV.fd")), ..kernel };
-        let told = payload(&both, &image, &devices).unwrap();
+        let told = disk_payload(&both).unwrap();
         assert_eq!(told, json!({ "firmware": "/fw/CLOUDHV.fd" }));
     }
 }

@@ -90,7 +90,12 @@ async fn run_lives<F: Future<Output = ()>>(name: &str, kinds: usize, places: &[&
 /// Two agents on one host need different prefixes.
 fn network(mut world: World, prefix: &str) -> World {
     let dir = world.config.data_dir.join("network");
-    world.config.network = Some(NetworkConfig { prefix: prefix.to_owned(), ..NetworkConfig::new(dir) });
+    world.config.network = Some(NetworkConfig {
+        prefix: prefix.to_owned(),
+        dir: dir.clone(),
+        forwarding_dir: dir,
+        ..crate::net::world::config(world.dir.path())
+    });
     world
 }
 

@@ -31,7 +31,6 @@ fn network_state_survives_an_agent_restart() {
         );
         // Simulates a killed agent.
         drop(network);
-        super::world::wait_until("the port is free", || async { TcpStream::connect("127.0.0.1:8080").await.is_err() }).await;
 
         let network = Network::new(config(dir.path())).unwrap();
         assert_eq!(network.leftovers().await, [instance(1)]);

@@ -6,4 +6,4 @@ mod filter;
 mod forwarding;
 mod life;
 mod ports;
-mod world;
+pub(crate) mod world;

@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::JoinSet;
 
-use super::world::{NetworkNamespace, config, guest, host, instance, port, wait_until};
+use super::world::{NetworkNamespace, config, guest, host, instance, port, sockets_to, wait_until};
 
 /// Sends the same text to each client.
 pub(crate) async fn greet(space: &NetworkNamespace, port: u16, words: &'static str) {
@@ -59,10 +59,7 @@ fn a_half_closed_connection_stays_open_in_the_other_direction() {
         client.read_to_end(&mut heard).await.unwrap();
         assert!(heard == said, "received {} of {} bytes", heard.len(), said.len());
         drop(client);
-        wait_until("the connection is closed", || async { network.counters(instance(1)).await[0].open == 0 }).await;
-        let counted = network.counters(instance(1)).await.remove(0);
-        assert_eq!((counted.accepted, counted.refused), (1, 0));
-        assert_eq!((counted.received, counted.sent), (3_000_000, 3_000_000));
+        wait_until("the connection is closed", || async { sockets_to(&one, "-t") == 0 }).await;
         let traffic = network.traffic(instance(1)).await.unwrap().unwrap();
         assert!(traffic.received > 3_000_000 && traffic.sent > 3_000_000, "{traffic:?}");
         network.detach(instance(1)).await.unwrap();
@@ -85,7 +82,7 @@ fn a_thousand_connections_at_once() {
             client.write_all(&number.to_be_bytes()).await.unwrap();
             open.push((number, client));
         }
-        wait_until("all connections are open", || async { network.counters(instance(1)).await[0].open == 1000 }).await;
+        wait_until("all connections are open", || async { sockets_to(&one, "-t") == 1000 }).await;
         let mut all = JoinSet::new();
         for (number, mut client) in open {
             all.spawn(async move {
@@ -97,7 +94,7 @@ fn a_thousand_connections_at_once() {
         }
         assert!(all.join_all().await.into_iter().all(|done| done.is_ok_and(|same| same)));
         println!("a thousand connections: {:?}", begun.elapsed());
-        wait_until("all connections are closed", || async { network.counters(instance(1)).await[0].open == 0 }).await;
+        wait_until("all connections are closed", || async { sockets_to(&one, "-t") == 0 }).await;
         network.detach(instance(1)).await.unwrap();
     });
 }
@@ -112,7 +109,6 @@ fn a_guest_that_does_not_listen_resets_the_client() {
         let mut client = TcpStream::connect("127.0.0.1:8080").await.unwrap();
         let error = client.read_u8().await.unwrap_err();
         assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
-        assert_eq!(network.counters(instance(1)).await[0].refused, 1);
         network.detach(instance(1)).await.unwrap();
     });
 }
@@ -158,7 +154,7 @@ fn udp_replies_are_routed_and_idle_clients_expire() {
         // Datagrams without a listener must not affect later ones.
         let early = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         early.send_to(b"early", to).await.unwrap();
-        wait_until("the datagram reached the guest", || async { network.counters(instance(1)).await[0].received == 5 }).await;
+        wait_until("the datagram is forwarded", || async { sockets_to(&one, "-u") == 1 }).await;
         one.space
             .run(|| async {
                 let socket = UdpSocket::bind("0.0.0.0:53").await.expect("a free port");
@@ -187,13 +183,52 @@ fn udp_replies_are_routed_and_idle_clients_expire() {
             });
         }
         assert!(clients.join_all().await.into_iter().all(|done| done.is_ok_and(|same| same)));
-        let counted = network.counters(instance(1)).await.remove(0);
-        assert!(counted.accepted >= 101, "{counted:?}");
-        wait_until("inactive clients are forgotten", || async { network.counters(instance(1)).await[0].open == 0 }).await;
+        wait_until("inactive clients are forgotten", || async { sockets_to(&one, "-u") == 0 }).await;
         early.send_to(b"again", to).await.unwrap();
         let mut buffer = [0; 16];
         let heard = tokio::time::timeout(super::world::DEADLINE, early.recv(&mut buffer)).await.unwrap().unwrap();
         assert_eq!(&buffer[..heard], b"again");
         network.detach(instance(1)).await.unwrap();
+    });
+}
+
+#[test]
+fn a_connection_survives_the_agent_and_a_killed_forwarder_is_replaced() {
+    host(|| async {
+        let dir = tempfile::tempdir().unwrap();
+        let network = Network::new(config(dir.path())).unwrap();
+        let one = guest(&network, instance(1), "shop", &[port(8080, 80, Protocol::Tcp)]).await;
+        echo_after_the_end(&one.space, 80).await;
+        network.forward(instance(1)).await.unwrap();
+        let echo = async |mut client: TcpStream| {
+            let mut heard = String::new();
+            client
+                .write_all(b"hello")
+                .await
+                .and(client.shutdown().await)
+                .and(client.read_to_string(&mut heard).await)
+                .map(|_| heard)
+        };
+        let connect = || TcpStream::connect("127.0.0.1:8080");
+        let open = connect().await.unwrap();
+        drop(network);
+        assert_eq!(echo(connect().await.unwrap()).await.unwrap(), "hello", "no agent runs");
+        let network = Network::new(config(dir.path())).unwrap();
+        network.adopt(instance(1)).await.unwrap();
+        assert_eq!(echo(open).await.unwrap(), "hello");
+
+        let forwarder = || {
+            let record = std::fs::read(dir.path().join("net").join(instance(1).to_string())).unwrap();
+            serde_json::from_slice::<serde_json::Value>(&record).unwrap()["forwarder"]["process"]["pid"].to_string()
+        };
+        let first = forwarder();
+        super::world::output(&format!("kill -9 {first}"));
+        tokio::select! {
+            () = network.keep_forwarding(instance(1)) => panic!("the instance has a forwarder"),
+            () = wait_until("the port is open again", || async { forwarder() != first && connect().await.is_ok() }) => {}
+        }
+        assert_eq!(echo(connect().await.unwrap()).await.unwrap(), "hello");
+        std::fs::remove_dir_all(dir.path().join("net")).unwrap();
+        wait_until("a forwarder without a record has ended", || async { connect().await.is_err() }).await;
     });
 }

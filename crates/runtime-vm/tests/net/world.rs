@@ -115,7 +115,13 @@ pub(crate) fn port(published: u16, target: u16, protocol: Protocol) -> Port {
 
 /// Returns a network configuration with records in `dir`.
 pub(crate) fn config(dir: &std::path::Path) -> NetworkConfig {
-    NetworkConfig { udp_idle: Duration::from_millis(300), ..NetworkConfig::new(dir.join("net")) }
+    let forwarder_command = vec![env!("CARGO_BIN_EXE_ring-vm-standin").into(), "--standin-forwarder".into()];
+    NetworkConfig { udp_idle: Duration::from_millis(300), forwarder_command, ..NetworkConfig::new(dir.join("net")) }
+}
+
+/// The number of sockets with which the host talks to a guest. `kind` is an option of `ss`.
+pub(crate) fn sockets_to(guest: &Guest, kind: &str) -> usize {
+    output(&format!("ss -Hn {kind} state established dst {}", guest.address())).lines().count()
 }
 
 /// A running guest.

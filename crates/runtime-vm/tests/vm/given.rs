@@ -8,7 +8,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ring_runtime::{MountedFile, Observed, Runtime, RuntimeErrorKind, Workload};
-use ring_runtime_vm::net::NetworkConfig;
 use ring_types::{
     ExitOutcome, MountSpec, Permission, Port, Protocol, Span, Specification, StartFailure, UnknownExit, VolumeDriver, VolumeKind,
 };
@@ -198,7 +197,7 @@ fn is_free(port: u16) -> bool {
 fn the_network_survives_an_agent_restart_and_ends_with_the_instance() {
     apart(|| async {
         let mut world = world();
-        world.config.network = Some(NetworkConfig::new(world.dir.path().join("net")));
+        world.config.network = Some(crate::net::world::config(world.dir.path()));
         let port = Port { published: 8080, target: 80, host_ip: "127.0.0.1".to_owned(), protocol: Protocol::Tcp };
         let job = disk(&world, |spec| spec.ports = vec![port.clone()]);
         let second = disk(&world, |spec| spec.ports = vec![port]);
@@ -214,21 +213,10 @@ fn the_network_survives_an_agent_restart_and_ends_with_the_instance() {
         assert!(refused.message.contains("127.0.0.1:8080/tcp"), "{refused}");
         assert_eq!(taps(), 1, "the rejected instance left a tap");
         drop(runtime);
-        within(async {
-            while !is_free(8080) {
-                tokio::task::yield_now().await;
-            }
-        })
-        .await;
+        assert!(!is_free(8080), "the port needs no agent");
 
         let runtime = world.open().await;
         until(&runtime, job.instance, |seen| matches!(seen, Observed::Running { .. })).await;
-        within(async {
-            while is_free(8080) {
-                tokio::task::yield_now().await;
-            }
-        })
-        .await;
         let Observed::Running { address: same, .. } = runtime.inspect(job.instance).await.unwrap() else {
             panic!("the instance is not running")
         };
@@ -248,7 +236,7 @@ fn the_network_survives_an_agent_restart_and_ends_with_the_instance() {
 fn a_port_goes_from_one_instance_to_the_next() {
     apart(|| async {
         let mut world = world();
-        world.config.network = Some(NetworkConfig::new(world.dir.path().join("net")));
+        world.config.network = Some(crate::net::world::config(world.dir.path()));
         let ports: Vec<Port> = [(8080, Protocol::Tcp), (8053, Protocol::Udp)]
             .map(|(published, protocol)| Port { published, target: 80, host_ip: "127.0.0.1".to_owned(), protocol })
             .into();

@@ -50,8 +50,10 @@ impl SimulatedGuest {
     pub(crate) async fn receive(&mut self) -> Option<ToGuest> {
         within(async {
             loop {
-                if let Some(message) = self.1.next().unwrap() {
-                    return Some(message);
+                match self.1.next().unwrap() {
+                    Some(ToGuest::HostTime { .. }) => continue,
+                    Some(message) => return Some(message),
+                    None => {}
                 }
                 let mut piece = [0; 4096];
                 match self.0.read(&mut piece).await {

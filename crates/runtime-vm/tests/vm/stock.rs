@@ -1,8 +1,7 @@
 //! Tests the complete runtime with the real VMM, the kernel of a distribution, the init of ring, an image of a registry, a
 //! network and volumes.
 //!
-//! `RING_TEST_KERNEL` contains the path of the kernel. `RING_TEST_MODULES` lists its modules in load order, separated by colons.
-//! `scripts/test-micro-vms` creates such an environment on any x86-64 Linux.
+//! The runtime finds the kernel by itself. `scripts/test-micro-vms` creates such a host on any x86-64 Linux.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -13,7 +12,6 @@ use std::time::{Duration, Instant};
 use ring_runtime::conformance::{self, exec::collect_output};
 use ring_runtime::{ExecRequest, LogSource, Observed, Runtime, Workload};
 use ring_runtime_vm::image::{EngineAddress, ImagesConfig};
-use ring_runtime_vm::net::NetworkConfig;
 use ring_runtime_vm::shares::SharesConfig;
 use ring_runtime_vm::{HostResources, Timeouts, VmConfig, VmRuntime};
 use ring_types::{ExitOutcome, Memory, Port, Protocol, Span, UnknownExit};
@@ -37,10 +35,10 @@ struct FullHost {
 impl FullHost {
     /// Prints a message and returns None if the kernel is missing.
     fn new() -> Option<Self> {
-        let Some(kernel) = std::env::var_os("RING_TEST_KERNEL") else {
-            ring_guard::skip("RING_TEST_KERNEL is not set; run scripts/test-micro-vms for this test");
+        if std::env::var_os("RING_TEST_STOCK_KERNEL").is_none() {
+            ring_guard::skip("RING_TEST_STOCK_KERNEL is not set; run scripts/test-micro-vms for this test");
             return None;
-        };
+        }
         let binary = tiny::usable()?;
         let mut world = World::new(Boots::Nobody);
         let registry = Registry::start();
@@ -48,11 +46,9 @@ impl FullHost {
         let data = world.dir.path().join("data");
         world.config = VmConfig {
             binary,
-            kernel: Some(kernel.into()),
-            modules: modules(),
             cmdline: "mitigations=off".to_owned(),
             socket_dir: world.dir.path().join("s"),
-            network: Some(NetworkConfig::new(data.join("network"))),
+            network: Some(crate::net::world::config(&data)),
             shares: SharesConfig {
                 program: std::env::var_os("RING_TEST_VIRTIOFSD").map(PathBuf::from),
                 start_timeout: Duration::from_mins(1),
@@ -104,11 +100,6 @@ impl FullHost {
     }
 }
 
-fn modules() -> Vec<PathBuf> {
-    let named = std::env::var_os("RING_TEST_MODULES").unwrap_or_default();
-    std::env::split_paths(&named).filter(|path| !path.as_os_str().is_empty()).collect()
-}
-
 /// Creates an image with a shell, a web page and a user.
 fn busybox() -> crate::image::registry::Image {
     let found = ["/usr/bin/busybox", "/bin/busybox"].into_iter().find(|path| std::path::Path::new(path).exists());
@@ -138,9 +129,9 @@ fn busybox() -> crate::image::registry::Image {
     layered(&run, &[layer.into_inner().unwrap()])
 }
 
-const APPLETS: [&str; 27] = [
+const APPLETS: [&str; 28] = [
     "sh", "sleep", "echo", "env", "true", "false", "cat", "id", "seq", "tail", "kill", "ls", "stty", "grep", "stat", "pwd",
-    "mkdir", "wc", "setsid", "head", "uname", "ip", "httpd", "wget", "sed", "sync", "dd",
+    "mkdir", "wc", "setsid", "head", "uname", "ip", "httpd", "wget", "sed", "sync", "dd", "mount",
 ];
 
 fn vm_lost() -> ExitOutcome {
@@ -225,12 +216,13 @@ async fn a_service_supports_exec_survives_its_agent_and_stops_gracefully() {
 async fn published_ports_and_outbound_traffic_work() {
     let Some(stock) = FullHost::new() else { return };
     let runtime = stock.open().await;
-    let outside = TcpListener::bind("0.0.0.0:0").unwrap();
-    let port = outside.local_addr().unwrap().port();
-    let script = format!(
-        "gateway=$(ip route | sed -n 's/^default via \\([^ ]*\\).*/\\1/p'); wget -q -O - http://$gateway:{port}/ && exec httpd -f -p 80"
-    );
-    let mut service = stock.shell(&script);
+    // The packet filter closes the host itself, so the server is in another network namespace.
+    let world = crate::net::world::outside().await;
+    let outside = world.run(|| async { TcpListener::bind("192.0.2.1:80").unwrap() }).await;
+    let own = TcpListener::bind("0.0.0.0:81").unwrap();
+    let script = "gateway=$(ip route | sed -n 's/^default via \\([^ ]*\\).*/\\1/p'); wget -q -O - http://$gateway:81/ & \
+        wget -q -O - http://192.0.2.1/ && exec httpd -f -p 80";
+    let mut service = stock.shell(script);
     let published = Port { published: 8080, target: 80, host_ip: "127.0.0.1".to_owned(), protocol: Protocol::Tcp };
     Arc::make_mut(&mut service.spec).ports = vec![published];
     let answering = std::thread::spawn(move || {
@@ -244,10 +236,7 @@ async fn published_ports_and_outbound_traffic_work() {
     printed(&runtime, service.instance, "outside").await;
     let (asked, from) = answering.join().unwrap();
     assert!(asked.starts_with("GET / "), "{asked}");
-    let Observed::Running { address, .. } = runtime.inspect(service.instance).await.unwrap() else {
-        panic!("the instance is not running")
-    };
-    assert_eq!(address, Some(from.ip().to_string()));
+    assert_eq!(from.ip().to_string(), "192.0.2.2", "the guest has the address of its host");
     let page = within(async {
         loop {
             // The port is open before the program in the guest listens.
@@ -260,6 +249,8 @@ async fn published_ports_and_outbound_traffic_work() {
     })
     .await;
     assert!(page.contains("200 OK") && page.ends_with("a page of the guest\n"), "{page}");
+    own.set_nonblocking(true).unwrap();
+    assert!(own.accept().is_err(), "the guest has reached its host");
     let used = within(runtime.stats(service.instance)).await.unwrap();
     assert!(used.network_received.is_some_and(|bytes| bytes > 0) && used.network_sent.is_some_and(|bytes| bytes > 0), "{used:?}");
     within(runtime.stop(service.instance, Span::seconds(1))).await.unwrap();
@@ -303,7 +294,12 @@ async fn a_guest_that_panics_reboots_or_is_killed_is_lost() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_missing_kernel_feature_is_reported_by_name() {
     let Some(mut stock) = FullHost::new() else { return };
-    let all = modules();
+    // The first runtime copies the installed kernel with its modules, which then become the setting.
+    drop(stock.open().await);
+    let files = |dir: PathBuf| std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    let copy = files(stock.world.config.data_dir.join("boot")).find(|path| path.is_dir()).unwrap();
+    stock.world.config.kernel = Some(copy.join("kernel"));
+    let all: Vec<_> = files(copy.join("modules")).collect();
     let without = |name: &str| all.iter().filter(|path| !path.to_string_lossy().contains(name)).cloned().collect();
     stock.world.config.modules = without("overlay");
     let runtime = stock.open().await;
@@ -347,4 +343,32 @@ async fn mounts_pass_the_conformance_suite_with_a_real_virtiofsd() {
     std::fs::create_dir(&dir).unwrap();
     conformance::mounts::check(&runtime, &|command| stock.workload(command), &dir).await;
     stock.world.assert_no_process("");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_manual_has_the_differences_from_docker() {
+    let Some(stock) = FullHost::new() else { return };
+    conformance::differences::check(&stock.open().await, &|command| stock.workload(command)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_clock_of_a_guest_catches_up_after_a_pause() {
+    let Some(stock) = FullHost::new() else { return };
+    let (runtime, service) = (stock.open().await, stock.shell(FOREVER));
+    stock.launch(&runtime, &service).await;
+    runtime.freeze(service.instance).await.unwrap();
+    // The life of another guest takes seconds.
+    conformance::finish(&runtime, &conformance::running(&runtime, &|command| stock.workload(command)).await).await;
+    runtime.thaw(service.instance).await.unwrap();
+    within(async {
+        loop {
+            let before = ring_runtime::now().0 / 1000;
+            let shown = conformance::exec::run(&runtime, service.instance, &["busybox", "date", "+%s"]).await.0;
+            if shown.trim().parse::<i64>().unwrap() >= before - 1 {
+                return;
+            }
+        }
+    })
+    .await;
+    conformance::finish(&runtime, &service).await;
 }

@@ -412,7 +412,7 @@ async fn all_violations_are_in_one_reply_and_nothing_is_applied() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_volume_cannot_change_its_runtime() {
-    let (_control, admin, _host) = start().await;
+    let (_control, admin, host) = start().await;
     let job = |name: &str, runtime: &str, volume: &str| {
         manifest(name, json!({ "runtime": runtime, "volumes": [{ "type": "volume", "source": volume, "destination": "/data" }] }))
     };
@@ -425,6 +425,12 @@ async fn a_volume_cannot_change_its_runtime() {
     let mut both = job("a", "docker", "new");
     both["deployments"]["b"] = job("b", "cloud-hypervisor", "new")["deployments"]["b"].take();
     assert!(admin.post("/deployments", &both).await.expect(422).to_string().contains("give both the same runtime"));
+    let worker = |runtime: &str| manifest("web", json!({ "kind": "worker", "runtime": runtime }));
+    host.runtime.script_default(FakeScript::default());
+    admin.post("/deployments", &worker("docker")).await.expect(200);
+    wait_status(&admin, "web", "running").await;
+    let refused = admin.post("/deployments", &worker("cloud-hypervisor")).await.expect(422).to_string();
+    assert!(refused.contains("no node has a working cloud-hypervisor"), "{refused}");
     // A version that has never run leaves the choice open.
     for runtime in ["cloud-hypervisor", "docker"] {
         admin.post("/deployments", &job("j", runtime, "new")).await.expect(200);

@@ -31,6 +31,8 @@ pub enum ServerKind {
     Container,
     /// An emulated machine with this number of MiB.
     Machine(u32),
+    /// Such a machine with `/dev/kvm`. Its clock is real, so it can be in a cluster with other servers.
+    Hypervisor(u32),
 }
 
 /// A server. It ends with its lab.
@@ -87,7 +89,11 @@ impl Lab {
         let (name, ip) = (format!("s{number}"), self.slot.ip(FIRST_ADDRESS + number));
         let (dir, cgroup) = (self.dir().join(&name), format!("{}/{name}", self.slot.cgroup()));
         fs::create_dir_all(&dir)?;
-        let memory = if let ServerKind::Machine(memory) = kind { memory.to_string() } else { String::new() };
+        let memory = if let ServerKind::Machine(memory) | ServerKind::Hypervisor(memory) = kind {
+            memory.to_string()
+        } else {
+            String::new()
+        };
         let (image, gateway) = (image.display().to_string(), self.own_ip().to_string());
         let settings = vec![
             ("name", name.clone()),
@@ -95,6 +101,7 @@ impl Lab {
             ("gateway", gateway),
             ("image", image),
             ("memory", memory),
+            ("nested", matches!(kind, ServerKind::Hypervisor(_)).to_string()),
             ("cgroup", cgroup.clone()),
         ];
         let switch = Place::Network(Slot::namespace_file(&self.slot.namespace(super::network::SWITCH)));

@@ -1,5 +1,5 @@
 # Creates or runs a server in the current directory. It runs in the network of the switch, with its own mounts.
-# Arguments: `create` and the files for /root, or `run`. Variables: name, ip, gateway, image, cgroup, and memory for a machine.
+# Arguments: `create` and the files for /root, or `run`. Variables: name, ip, gateway, image, cgroup, and memory and nested for a machine.
 
 create() {
     cp -a --reflink=auto "$image" root
@@ -25,10 +25,12 @@ create() {
 run_machine() {
     # The clock of the guest counts its instructions, so a slow emulation causes no timeouts there. Without random addresses, QEMU
     # translates each program only once.
-    exec qemu-system-x86_64 -nodefaults -M q35,accel=tcg -cpu Nehalem -m "$memory" -uuid "$(cat uuid)" -display none -serial file:/dev/stdout \
+    local processor=(-cpu Nehalem -icount 'shift=0,sleep=on')
+    ! "$nested" || processor=(-cpu 'EPYC-v3,+svm,+npt,check=off' -smp 2)
+    exec qemu-system-x86_64 -nodefaults -M q35,accel=tcg "${processor[@]}" -m "$memory" -uuid "$(cat uuid)" -display none -serial file:/dev/stdout \
         -kernel "$image/vmlinuz" -initrd "$image/initrd.img" -append 'root=/dev/vda rw console=ttyS0 mitigations=off cryptomgr.notests norandmaps' \
-        -icount shift=0,sleep=on -device virtio-rng-pci -drive file=disk,format=raw,if=virtio \
-        -nic "tap,ifname=tap-$name,script=no,downscript=no,model=virtio-net-pci"
+        -device virtio-rng-pci -drive file=disk,format=raw,if=virtio \
+        -nic "tap,ifname=tap-$name,script=no,downscript=no,model=virtio-net-pci,mac=52:54:00:12:34:$(printf %02x "${ip##*.}")"
 }
 
 run_container() {

@@ -4,17 +4,17 @@ use std::path::Path;
 
 use rustix::fs::Access;
 
-use super::{Requirement, RequirementPaths, Severity, current_user};
-use crate::config::{MAX_SOCKET_DIR, sockets_fit};
+use super::{Requirement, Severity, current_user};
+use crate::config::{MAX_SOCKET_DIR, VmConfig, sockets_fit};
 
-pub(super) async fn directories(paths: &RequirementPaths) -> Requirement {
-    let dirs = [paths.data_dir.clone(), paths.socket_dir.clone()];
-    let found = if sockets_fit(&paths.socket_dir) {
+pub(super) async fn directories(config: &VmConfig) -> Requirement {
+    let dirs = [config.data_dir.clone(), config.socket_dir.clone()];
+    let found = if sockets_fit(&config.socket_dir) {
         // A blocked file system must not block the other checks.
         let tried = tokio::task::spawn_blocking(move || dirs.iter().try_for_each(|dir| check_writable(dir))).await;
-        tried.unwrap_or_else(|error| Err(error.to_string())).map(|()| paths.data_dir.display().to_string())
+        tried.unwrap_or_else(|error| Err(error.to_string())).map(|()| config.data_dir.display().to_string())
     } else {
-        let path = paths.socket_dir.display();
+        let path = config.socket_dir.display();
         Err(format!("the path '{path}' is too long for sockets: it has more than {MAX_SOCKET_DIR} bytes"))
     };
     let remedy = "free disk space, or run the agent as root; to store the sockets in another directory, set \
@@ -42,10 +42,9 @@ mod tests {
     use std::path::PathBuf;
 
     use super::*;
-    use crate::config::VmConfig;
 
     async fn of(data_dir: &Path, socket_dir: PathBuf) -> Option<String> {
-        directories(&RequirementPaths::from(&VmConfig { socket_dir, ..VmConfig::new(data_dir) })).await.problem()
+        directories(&VmConfig { socket_dir, ..VmConfig::new(data_dir) }).await.problem()
     }
 
     #[tokio::test]

@@ -3,9 +3,12 @@
 use std::io::Read;
 use std::path::Path;
 
+use ring_types::counted;
 use rustix::thread::CapabilitySet;
 
-use super::{Requirement, RequirementPaths, Severity, current_user};
+use super::{Requirement, Severity, current_user};
+use crate::boot::kernel::Kernel;
+use crate::config::VmConfig;
 
 /// First bytes of bootable kernels: an ELF file, a compressed kernel for x86 ("HdrS" at 0x202), and a kernel for arm64.
 const ELF: &[u8] = b"\x7fELF";
@@ -18,30 +21,38 @@ const NETWORK: (&str, CapabilitySet) = ("CAP_NET_ADMIN", CapabilitySet::NET_ADMI
 /// Capability for the mounts of volumes.
 const MOUNTS: (&str, CapabilitySet) = ("CAP_SYS_ADMIN", CapabilitySet::SYS_ADMIN);
 
-pub(super) fn kernel(paths: &RequirementPaths) -> Requirement {
-    let found = match &paths.kernel {
-        None => Err("not configured".to_owned()),
-        Some(path) => kernel_format(path).map(|kind| format!("{} ({kind})", path.display())),
+pub(super) fn kernel(config: &VmConfig) -> Requirement {
+    let (found, remedy) = match &config.kernel {
+        Some(path) => (
+            kernel_format(path).map(|kind| format!("{} ({kind})", path.display())),
+            "correct server.runtime.cloud_hypervisor.kernel_path, or remove it to use an installed kernel",
+        ),
+        None => (
+            Kernel::find(config)
+                .map(|kernel| format!("{}, with {}", kernel.image.display(), counted(kernel.modules.len(), "module"))),
+            "install one with `apt install linux-image-cloud-amd64` on Debian or `apt install linux-image-virtual` on Ubuntu, or \
+             set server.runtime.cloud_hypervisor.kernel_path",
+        ),
     };
-    let remedy = "build or download a Linux kernel with built-in virtio (blk, net, fs, vsock), ext4 and overlayfs, and set \
-                  server.runtime.cloud_hypervisor.kernel_path";
-    Requirement::new("kernel", found, Severity::Optional, "OCI images cannot boot", remedy).configured(paths.kernel.is_some())
+    // A node on which nothing can boot must get no instances.
+    let severity = if config.kernel.is_none() && config.firmware.is_none() { Severity::Required } else { Severity::Optional };
+    Requirement::new("kernel", found, severity, "OCI images cannot boot", remedy).configured(config.kernel.is_some())
 }
 
-pub(super) fn firmware(paths: &RequirementPaths) -> Requirement {
-    let found = match &paths.firmware {
+pub(super) fn firmware(config: &VmConfig) -> Requirement {
+    let found = match &config.firmware {
         None => Err("not configured".to_owned()),
         Some(path) => read_head(path).map(|_| path.display().to_string()),
     };
     let remedy = "download CLOUDHV.fd or hypervisor-fw, and set server.runtime.cloud_hypervisor.firmware_path";
-    let without = "disk images boot only with the kernel";
-    Requirement::new("firmware", found, Severity::Optional, without, remedy).configured(paths.firmware.is_some())
+    let without = "disk images boot only with kernel_path";
+    Requirement::new("firmware", found, Severity::Optional, without, remedy).configured(config.firmware.is_some())
 }
 
 /// Returns None if no modules are configured.
-pub(super) fn modules(paths: &RequirementPaths) -> Option<Requirement> {
-    let count = paths.modules.len();
-    let broken = paths.modules.iter().find_map(|path| read_head(path).err());
+pub(super) fn modules(config: &VmConfig) -> Option<Requirement> {
+    let count = config.modules.len();
+    let broken = config.modules.iter().find_map(|path| read_head(path).err());
     let found = broken.map_or_else(|| Ok(format!("{count} configured")), Err);
     let remedy = "list existing files in \
                   server.runtime.cloud_hypervisor.kernel_modules";

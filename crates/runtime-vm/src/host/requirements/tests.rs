@@ -4,8 +4,8 @@ use std::os::unix::fs::PermissionsExt;
 
 use super::*;
 
-fn wanted(dir: &Path) -> RequirementPaths {
-    let mut wanted = RequirementPaths::from(&VmConfig { binary: dir.join("cloud-hypervisor"), ..VmConfig::new(dir) });
+fn wanted(dir: &Path) -> VmConfig {
+    let mut wanted = VmConfig { binary: dir.join("cloud-hypervisor"), system_root: dir.to_owned(), ..VmConfig::new(dir) };
     wanted.shares.program = Some(dir.join("none"));
     wanted
 }
@@ -28,8 +28,9 @@ async fn missing_requirements_are_reported_with_advice() {
     for name in ["kernel", "firmware", "virtiofsd"] {
         let problem = of(&all, name).problem().unwrap();
         assert!(problem.starts_with(name), "{problem}");
-        assert!(missing(&all).contains(&format!("no {name}")));
+        assert_eq!(missing(&all).contains(&format!("no {name}")), name != "kernel");
     }
+    assert_eq!(of(&all, "kernel").severity, Severity::Required, "nothing can boot");
     assert!(of(&all, "kernel").solution.contains("kernel_path"));
     assert!(of(&all, "firmware").solution.contains("firmware_path"));
 }
@@ -49,7 +50,7 @@ async fn a_program_is_checked_by_its_output() {
 async fn a_kernel_is_identified_by_its_header() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("vmlinuz");
-    let wanted = RequirementPaths { kernel: Some(path.clone()), ..wanted(dir.path()) };
+    let wanted = VmConfig { kernel: Some(path.clone()), ..wanted(dir.path()) };
     let found = |content: &[u8]| {
         std::fs::write(&path, content).expect("a file");
         kernel::kernel(&wanted).found
@@ -68,11 +69,11 @@ async fn a_kernel_is_identified_by_its_header() {
 async fn a_missing_configured_path_is_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let nowhere = dir.path().join("nowhere");
-    let bare = RequirementPaths { shares: SharesConfig::new(nowhere.clone()), ..wanted(dir.path()) };
+    let bare = VmConfig { shares: SharesConfig::new(nowhere.clone()), ..wanted(dir.path()) };
     let all = requirements(&bare).await;
     assert!(all.iter().all(|one| !one.configured), "no requirement is configured: {all:?}");
     assert!(!all.iter().any(|one| one.name == "kernel modules"));
-    let named = RequirementPaths {
+    let named = VmConfig {
         kernel: Some(nowhere.clone()),
         firmware: Some(nowhere.clone()),
         modules: vec![nowhere.clone()],
@@ -91,7 +92,7 @@ async fn guests_without_a_network_have_no_network_requirements() {
     let dir = tempfile::tempdir().unwrap();
     let named = |all: &[Requirement]| all.iter().map(|one| one.name).collect::<Vec<_>>();
     let with = named(&requirements(&wanted(dir.path())).await);
-    let without = named(&requirements(&RequirementPaths { network: false, ..wanted(dir.path()) }).await);
+    let without = named(&requirements(&VmConfig { network: None, ..wanted(dir.path()) }).await);
     let gone: Vec<_> = with.iter().filter(|name| !without.contains(name)).copied().collect();
     assert_eq!(gone, ["/dev/net/tun", "packet filter", "ip_forward"]);
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::net::UdpSocket;
 use tokio::time::{Instant, timeout_at};
 
-use super::{MAX_CLIENTS, PortContext};
+use super::MAX_CLIENTS;
 
 /// Maximum size of a datagram in bytes.
 const DATAGRAM: usize = 65_535;
@@ -33,26 +33,14 @@ pub(super) fn bind(address: SocketAddr) -> io::Result<UdpSocket> {
     UdpSocket::from_std(socket)
 }
 
-pub(super) async fn serve(socket: Arc<UdpSocket>, line: PortContext, idle: Duration) {
-    let ended = line.ended.clone();
-    ended.run_until_cancelled_owned(receive_all(socket, line, idle)).await;
-}
-
-async fn receive_all(socket: Arc<UdpSocket>, line: PortContext, idle: Duration) {
-    let port = Port { flows: Flows::default(), bound_at: Instant::now(), idle, socket, line };
+pub(super) async fn serve(socket: Arc<UdpSocket>, target: SocketAddr, idle: Duration) {
+    let port = Port { flows: Flows::default(), bound_at: Instant::now(), idle, socket, target };
     let mut buffer = vec![0; DATAGRAM];
     loop {
         // Such an error belongs to an earlier reply that a client rejected.
         let Ok((length, client)) = port.socket.recv_from(&mut buffer).await else { continue };
-        let sent = match port.flow(client) {
-            Some(flow) => send(&flow.guest, &buffer[..length]).await.is_ok(),
-            None => false,
-        };
-        let counters = &port.line.counters;
-        if sent {
-            counters.received.fetch_add(length as u64, Ordering::Relaxed);
-        } else {
-            counters.refused.fetch_add(1, Ordering::Relaxed);
+        if let Some(flow) = port.flow(client) {
+            let _ = send(&flow.guest, &buffer[..length]).await;
         }
     }
 }
@@ -60,7 +48,7 @@ async fn receive_all(socket: Arc<UdpSocket>, line: PortContext, idle: Duration) 
 #[derive(Clone)]
 struct Port {
     socket: Arc<UdpSocket>,
-    line: PortContext,
+    target: SocketAddr,
     flows: Flows,
     bound_at: Instant,
     idle: Duration,
@@ -77,15 +65,11 @@ impl Port {
         if flows.len() >= MAX_CLIENTS {
             return None;
         }
-        let flow = Arc::new(Flow { guest: connect_guest(self.line.target).ok()?, last: AtomicU64::new(0) });
+        let flow = Arc::new(Flow { guest: connect_guest(self.target).ok()?, last: AtomicU64::new(0) });
         self.touch(&flow);
         flows.insert(client, Arc::clone(&flow));
-        let (port, ended) = (self.clone(), self.line.ended.clone());
-        let answers = {
-            let flow = Arc::clone(&flow);
-            async move { port.return_replies(client, &flow).await }
-        };
-        self.line.tasks.spawn(ended.run_until_cancelled_owned(answers));
+        let (port, replies) = (self.clone(), Arc::clone(&flow));
+        tokio::spawn(async move { port.return_replies(client, &replies).await });
         Some(flow)
     }
 
@@ -95,7 +79,6 @@ impl Port {
 
     /// Forwards replies to a client until the flow is inactive for too long.
     async fn return_replies(&self, client: SocketAddr, flow: &Arc<Flow>) {
-        let _open = self.line.counters.track();
         loop {
             let last = Duration::from_millis(flow.last.load(Ordering::Relaxed));
             match timeout_at(self.bound_at + last + self.idle, flow.guest.readable()).await {
@@ -113,9 +96,7 @@ impl Port {
             match flow.guest.try_recv(&mut buffer) {
                 Ok(length) => {
                     self.touch(flow);
-                    if self.socket.send_to(&buffer[..length], client).await.is_ok() {
-                        self.line.counters.sent.fetch_add(length as u64, Ordering::Relaxed);
-                    }
+                    let _ = self.socket.send_to(&buffer[..length], client).await;
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
                 // No program in the guest listens at the moment. This can change.

@@ -196,6 +196,9 @@ impl StartingDaemon {
 }
 
 pub(super) async fn stop_all(places: ShareDirs<'_>) -> io::Result<()> {
+    if !dir(places).try_exists()? {
+        return Ok(());
+    }
     for (path, record) in read_records(places) {
         // After a reboot of the host, the process id can belong to another process.
         if record.boot == proc::boot_id() {
