@@ -104,7 +104,7 @@ pub struct Welcome {
 pub struct WorkloadSpec {
     /// Program and arguments, at least one. A program without a slash is searched in the PATH of `env`.
     pub argv: Vec<String>,
-    /// Names and values of all environment variables. The guest adds PATH and HOME if they are missing.
+    /// Names and values of all environment variables. The guest adds PATH, HOME and HOSTNAME if they are missing.
     pub env: Vec<(String, String)>,
     /// Absolute working directory. The guest creates it if it is missing. Empty means `/`.
     pub cwd: String,

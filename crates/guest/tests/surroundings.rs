@@ -48,6 +48,7 @@ fn the_environment_matches_the_request() {
     let mut expected = vec![
         "GREETING=hello = world",
         "HOME=/x",
+        "HOSTNAME=web-1",
         "PATH=/bin",
         "/srv/app",
         "web-1",
@@ -216,4 +217,16 @@ fn a_guest_without_a_network_has_loopback() {
     let Some(guest) = Guest::start(&[]) else { return };
     let mut host = guest.launch(shell("ip addr show lo | grep -c 'inet 127.0.0.1'"));
     assert_eq!(host.code(), 0);
+}
+
+#[test]
+fn a_program_finds_what_it_expects_from_a_container() {
+    let as_ann =
+        "echo own >/dev/stdout; cat /proc/sys/net/ipv4/ip_unprivileged_port_start; grep -a -o HOSTNAME=box /proc/$$/environ";
+    let Some(told) = printed(WorkloadSpec { user: "ann".to_owned(), hostname: "box".to_owned(), ..shell(as_ann) }, &[]) else {
+        return;
+    };
+    assert_eq!(told, "own\n0\nHOSTNAME=box\n");
+    let through_init = "trap 'echo reloaded >/proc/1/fd/1; exit 0' HUP; kill -HUP 1; while :; do sleep 0.05; done";
+    assert_eq!(printed(shell(through_init), &[]).unwrap(), "reloaded\n");
 }

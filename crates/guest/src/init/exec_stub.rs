@@ -11,9 +11,10 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode, Stdio};
 
 use ring_guest::{StartError, StartStep};
-use rustix::fs::{Gid, Mode, Uid};
+use rustix::fs::{FileType, Gid, Mode, Uid, fchown, fstat};
 use rustix::io::Errno;
 use rustix::process::{ioctl_tiocsctty, setsid, umask};
+use rustix::termios::isatty;
 use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_uid};
 
 use super::users::Ids;
@@ -126,6 +127,12 @@ fn prepare(input: &OsStr, ids: &OsStr, cwd: &OsStr) -> io::Result<()> {
     if let Some(ids) = ids.map(str::parse::<Ids>) {
         let ids = ids.map_err(io::Error::other)?;
         let groups: Vec<Gid> = ids.groups.iter().copied().map(Gid::from_raw).collect();
+        // `/dev/stdout` opens the pipe or the terminal again, which needs the permission.
+        for descriptor in [io::stdin().as_fd(), io::stdout().as_fd(), io::stderr().as_fd()] {
+            let is_own = isatty(descriptor)
+                || fstat(descriptor).is_ok_and(|found| FileType::from_raw_mode(found.st_mode) == FileType::Fifo);
+            let _ = is_own.then(|| fchown(descriptor, Some(Uid::from_raw(ids.uid)), None));
+        }
         // These calls change only one thread, and this process has only one.
         set_thread_groups(&groups)?;
         set_thread_gid(Gid::from_raw(ids.gid))?;

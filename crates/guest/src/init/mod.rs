@@ -6,6 +6,7 @@
 //!
 //! All threads share the state in [`guest`]. The init executes programs through a copy of itself ([`exec_stub`]).
 
+mod as_container;
 mod copy_tree;
 mod exec;
 mod exec_stub;
@@ -29,7 +30,7 @@ mod users;
 mod vsock;
 mod workload;
 
-use std::io::{self, Write};
+use std::io;
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -61,7 +62,8 @@ pub(crate) fn main() -> ExitCode {
         None => {}
     }
     let guest = Arc::new(Guest::new(world, failed));
-    if let Err(error) = reaper::start(&guest) {
+    let forwarded = if guest.context.isolated { as_container::forward_signals(&guest) } else { Ok(()) };
+    if let Err(error) = forwarded.and_then(|()| reaper::start(&guest)) {
         return fail_startup(&error);
     }
     session::serve(&guest);
@@ -90,5 +92,5 @@ fn fail_startup(error: &io::Error) -> ExitCode {
 
 /// Writes a message to the console.
 fn log(message: &str) {
-    let _ = writeln!(io::stderr(), "[ring-guest] {message}");
+    let _ = as_container::write_console(&format!("[ring-guest] {message}"));
 }

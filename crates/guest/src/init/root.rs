@@ -28,7 +28,7 @@ const MODULES: &str = "/modules";
 /// Mount point for the overlay in tests. Every root has this directory.
 const SCRATCH: &str = "/sys";
 
-/// Hard limit for open files of the workload.
+/// Limit for open files of the workload.
 const MAX_OPEN_FILES: u64 = 524_288;
 
 /// Devices of the host that the root of a test contains.
@@ -91,7 +91,7 @@ fn mount_machine_root() -> StepResult<()> {
     with_step("directory /dev in the image", create_dir(&new.join("dev")))?;
     with_step("move of /dev to the new root", mount_move("/dev", new.join("dev")))?;
     switch_root(&new)?;
-    let _ = rustix::process::setrlimit(Resource::Nofile, Rlimit { current: Some(1024), maximum: Some(MAX_OPEN_FILES) });
+    let _ = rustix::process::setrlimit(Resource::Nofile, Rlimit { current: Some(MAX_OPEN_FILES), maximum: Some(MAX_OPEN_FILES) });
     mount_kernel_file_systems()
 }
 

@@ -130,7 +130,7 @@ fn handle_message(guest: &Arc<Guest>, session: u64, message: ToGuest) {
 }
 
 /// Sends a signal to the process of the workload. Signals during the start are queued.
-fn stop(guest: &Guest, signal: Signal) {
+pub(super) fn stop(guest: &Guest, signal: Signal) {
     let mut inner = guest.lock();
     match (&inner.phase, inner.started) {
         (Phase::Starting, _) => inner.pending_signals.push(signal),

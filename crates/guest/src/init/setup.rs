@@ -22,6 +22,7 @@ pub(super) fn apply(world: &InitContext, start: &WorkloadSpec, volumes: &Volumes
     if world.isolated {
         image_volumes::apply(world, &volumes.of_image, &start.user).map_err(fail(StartStep::Mount))?;
         network::apply(start.network.as_ref()).map_err(fail(StartStep::Network))?;
+        super::as_container::lift_limits();
         hosts_file::apply(start).map_err(fail(StartStep::Network))?;
         mounts::apply(world, start, &volumes.own).map_err(fail(StartStep::Mount))?;
         files::apply(&start.files).map_err(fail(StartStep::File))?;
@@ -39,6 +40,9 @@ pub(super) fn apply(world: &InitContext, start: &WorkloadSpec, volumes: &Volumes
     };
     default("PATH", PATH);
     default("HOME", &user.home);
+    if !start.hostname.is_empty() {
+        default("HOSTNAME", &start.hostname);
+    }
     let unchanged = !rustix::process::geteuid().is_root() && start.user.is_empty();
     Ok(ExecEnvironment { env, cwd: cwd.to_owned(), ids: (!unchanged).then_some(user.ids) })
 }

@@ -1,14 +1,13 @@
 //! Runs the workload once and waits for its exit.
 
 use std::io::{self, PipeWriter, pipe};
-use std::os::fd::OwnedFd;
-use std::process::Stdio;
 use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 
 use ring_guest::{Source, StartError, StartStep, Volumes, WorkloadExit, WorkloadSpec};
 use rustix::process::WaitStatus;
 
+use super::as_container::SharedOutputs;
 use super::exec_stub::{ExecEnvironment, Input, command, wait_executed};
 use super::guest::{Guest, Phase, now};
 use super::output::{OutputReader, fill_buffer};
@@ -47,7 +46,7 @@ fn supervise(guest: &Arc<Guest>, start: &WorkloadSpec, volumes: &Volumes) {
     let at = now();
     guest.change(|inner| inner.phase = Phase::Ending);
     proc::kill_all_and_wait();
-    drop(running.writers);
+    drop((running.shared, running.writers));
     let _ = running.pump.join();
     let killed = guest.context.test.is_none() && stats::oom_kills() > killed_before;
     guest.change(|inner| inner.phase = Phase::Ended(workload_exit(status, killed, at)));
@@ -62,6 +61,7 @@ struct RunningWorkload {
     pump: JoinHandle<()>,
     /// The pipe is closed when all writers were killed.
     writers: PipeWriter,
+    shared: SharedOutputs,
 }
 
 fn launch(guest: &Arc<Guest>, start: &WorkloadSpec, volumes: &Volumes) -> Result<RunningWorkload, StartError> {
@@ -75,29 +75,32 @@ fn launch(guest: &Arc<Guest>, start: &WorkloadSpec, volumes: &Volumes) -> Result
     }
     let environment = Arc::new(setup::apply(&guest.context, start, volumes)?);
     let (reader, writers) = pipe().map_err(|error| failure("pipe", &error))?;
-    let mut spawned = execute(guest, start, &environment)?;
-    let outputs = [
-        (Source::Stdout, spawned.child.stdout.take().map(OwnedFd::from)),
-        (Source::Stderr, spawned.child.stderr.take().map(OwnedFd::from)),
-    ];
-    let outputs = outputs.into_iter().filter_map(|(source, fd)| Some((source, fd?)));
-    let outputs = OutputReader::new(outputs, reader);
+    let [stdout, stderr] = [pipe(), pipe()].map(|pipe| pipe.map_err(|error| failure("pipe", &error)));
+    let (stdout, stderr) = (stdout?, stderr?);
+    let shared = SharedOutputs::new(&stdout.1, &stderr.1).map_err(|error| failure("outputs", &error))?;
+    let spawned = execute(guest, start, &environment, [stdout.1, stderr.1])?;
+    let outputs = OutputReader::new([(Source::Stdout, stdout.0.into()), (Source::Stderr, stderr.0.into())], reader);
     let own = Arc::clone(guest);
     let pump = Builder::new().name("output".to_owned()).spawn(move || fill_buffer(&own, outputs));
     let pump = pump.map_err(|error| {
         proc::kill_all_and_wait();
         failure("cannot create a thread for the output", &error)
     })?;
-    Ok(RunningWorkload { spawned, pump, writers })
+    Ok(RunningWorkload { spawned, pump, writers, shared })
 }
 
 /// Starts the process and waits until it has executed the program. Only then the workload counts as started. Earlier signals are
 /// queued for it.
-fn execute(guest: &Guest, start: &WorkloadSpec, environment: &Arc<ExecEnvironment>) -> Result<SpawnedProcess, StartError> {
+fn execute(
+    guest: &Guest,
+    start: &WorkloadSpec,
+    environment: &Arc<ExecEnvironment>,
+    [stdout, stderr]: [PipeWriter; 2],
+) -> Result<SpawnedProcess, StartError> {
     let refused = |error: io::Error| StartError { step: StartStep::Execute, message: format!("{}: {error}", start.argv[0]) };
     let (report, writer) = pipe().map_err(refused)?;
     let mut command = command(&start.argv, environment, Input::Report);
-    command.stdin(writer).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.stdin(writer).stdout(stdout).stderr(stderr);
     let spawned = guest.reaper.spawn(&mut command).map_err(refused)?;
     // The command keeps the pipe open.
     drop(command);
