@@ -42,7 +42,14 @@ impl SecretFiles {
     ) -> Result<(), RuntimeError> {
         let Some(dir) = self.dir(instance).filter(|_| !files.is_empty()) else { return Ok(()) };
         let contents: Vec<_> = files.iter().map(|file| (file.content.clone(), mode(file))).collect();
-        let written = spawn_blocking(move || write(&dir, &contents)).await.unwrap_or_else(|error| Err(io::Error::other(error)));
+        let written = spawn_blocking(move || {
+            if let Some(all) = dir.parent().filter(|_| contents.iter().any(|(_, mode)| mode & 0o111 != 0)) {
+                allow_programs(all);
+            }
+            write(&dir, &contents)
+        })
+        .await
+        .unwrap_or_else(|error| Err(io::Error::other(error)));
         written.map_err(|error| failed(&error.to_string()))
     }
 
@@ -66,6 +73,15 @@ impl SecretFiles {
 
 fn failed(message: &str) -> RuntimeError {
     RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Config), format!("cannot mount configs and secrets: {message}"))
+}
+
+/// Debian mounts `/run` with `noexec`, and Docker keeps this flag for a file from there. Without root, only Podman can clear it.
+fn allow_programs(dir: &Path) {
+    use rustix::mount::{MountFlags, mount_bind, mount_remount};
+    if rustix::fs::statvfs(dir).is_ok_and(|found| found.f_flag.contains(rustix::fs::StatVfsMountFlags::NOEXEC)) {
+        let _ = mount_bind(dir, dir)
+            .and_then(|()| mount_remount(dir, MountFlags::BIND | MountFlags::NOSUID | MountFlags::NODEV, c""));
+    }
 }
 
 /// Only the owner can open the directory. Each file has its content and its permission bits.
