@@ -75,15 +75,17 @@ fn missing_runtime(state: &State, spec: &Specification) -> Option<String> {
     let current = state
         .deployment_named(&spec.namespace, &spec.name)
         .filter(|one| one.spec.kind == Kind::Worker && one.spec.runtime != runtime)?;
-    let hosts: Vec<_> = state.live_instances_of(current.id).filter_map(|instance| state.node(instance.node)).collect();
-    let lacking = hosts.iter().find(|node| !has_runtime(node, runtime))?;
-    let folder = spec
-        .data_folders()
-        .find(|mount| spec.stays_with_data() && current.spec.data_folders().any(|old| old.source == mount.source));
-    let reason = match folder {
-        Some(folder) => format!("the host folder {} is on node '{}', which lacks {runtime}", folder.source, lacking.name),
+    let lacks = |id| state.node(id).filter(|node| !has_runtime(node, runtime));
+    let folder = spec.data_folders().next().filter(|_| spec.stays_with_data());
+    let home = (0..current.desired_replicas().max(1)).find_map(|slot| lacks(state.folder_home(current, slot)?.node));
+    let (reason, lacking) = match folder.zip(home) {
+        Some((folder, node)) => {
+            (format!("the host folder {} ties it to node '{}', which lacks {runtime}", folder.source, node.name), node)
+        }
         None if state.nodes().any(|node| has_runtime(node, runtime)) => return None,
-        None => format!("no node has a working {runtime}"),
+        None => {
+            (format!("no node has a working {runtime}"), state.live_instances_of(current.id).find_map(|one| lacks(one.node))?)
+        }
     };
     Some(format!("{reason}: keep the runtime, or install it; `ring node inspect {}` shows what is missing", lacking.name))
 }
