@@ -95,7 +95,7 @@ impl Exchange {
         self.count(if status.is_server_error() { Outcome::ServerError } else { Outcome::Answered });
     }
 
-    /// The failure for the access log. A client that waited in vain for an instance is not the cause.
+    /// The failure for the access log. A client that got no instance is not the cause.
     pub(crate) fn error(&self) -> Option<&'static str> {
         let failure = self.failure.get()?;
         let is_unserved = failure == Failure::Cancelled && self.sends.get() == 0 && self.target.get().is_some();

@@ -61,7 +61,7 @@ fn prepare(config: &VmConfig, kernel: Kernel) -> Result<BootFiles, String> {
         // A running guest has both in its memory.
         for path in fs::read_dir(&dir)?.flatten().map(|entry| entry.path()) {
             if path != initramfs && !kernel.image.starts_with(&path) && is_own(&path, config) {
-                remove_all(&path)?;
+                if path.is_dir() { remove_all(&path) } else { fs::remove_file(&path) }?;
             }
         }
         io::Result::Ok(BootFiles { kernel: kernel.image, initramfs })

@@ -86,7 +86,7 @@ fn the_copy_outlives_its_package_and_an_upgrade_replaces_it() {
     let again = boot(&config);
     assert_eq!((&again.kernel, &again.initramfs), (&first.kernel, &first.initramfs));
     assert_eq!(fs::read_to_string(&again.kernel).unwrap(), "6.1.0-1-amd64");
-    install(dir.path(), "6.1.0-2-amd64", None);
+    fs::write(install(dir.path(), "6.1.0-2-amd64", None).join("kernel/virtio.ko"), "newer").unwrap();
     assert_eq!(fs::read_to_string(boot(&config).kernel).unwrap(), "6.1.0-2-amd64");
     assert_eq!(fs::read_dir(config.boot_dir()).unwrap().count(), 2, "the earlier files remain");
 }

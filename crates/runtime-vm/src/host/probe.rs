@@ -71,7 +71,15 @@ impl HostProbe {
             return Ok(found);
         }
         let version = run_program(program, "--version").await?;
-        let version = version.split_whitespace().last().unwrap_or_default().trim_start_matches('v').to_owned();
+        let version = version
+            .lines()
+            .next()
+            .unwrap_or_default()
+            .split_whitespace()
+            .last()
+            .unwrap_or_default()
+            .trim_start_matches('v')
+            .to_owned();
         let stays = run_program(program, "--help").await?.contains("--no-shutdown");
         let found = ProgramInfo { version, supports_no_shutdown: stays };
         *self.cache.lock().unwrap_or_else(PoisonError::into_inner) = Some((cache_key, found.clone()));

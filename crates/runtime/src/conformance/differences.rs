@@ -54,7 +54,7 @@ const CASES: [Case; 21] = [
     ),
     (
         "`security_opt`",
-        |spec| spec.process.security_opt = vec!["no-new-privileges".to_owned()],
+        |spec| spec.process.security_opt = vec!["no-new-privileges=true".to_owned()],
         r#"works -n "$(grep 'NoNewPrivs:.1' /proc/self/status)""#,
     ),
     (

@@ -32,7 +32,7 @@ deployments:
 }
 
 #[test]
-fn a_release_rolls_back_and_ports_and_names_outlive_the_agent() {
+fn a_release_migrates_serves_its_route_and_rolls_back() {
     let Some(site) = &Site::start("vm-release", 1) else { return };
     site.ok("ring ingress configure --acme-directory https://127.0.0.1:9/dir && ring ingress enable s1");
     let page = format!("curl -sS -H 'Host: {SHOP}' http://127.0.0.1/");
@@ -45,12 +45,14 @@ fn a_release_rolls_back_and_ports_and_names_outlive_the_agent() {
     site.expect("ring run --from shop/web -- sh -c 'wget -qO- http://web:8080/; exit 5'", 5, "first");
     site.expect(&deploy(site, "broken"), 1, "code 9");
     site.expect(&page, 0, "first");
-    site.ok("ring rm shop/web");
-    compose_service(site);
 }
 
-fn compose_service(site: &Site) {
+#[test]
+fn a_compose_service_moves_with_one_line_and_its_port_and_names_outlive_the_agent() {
+    let Some(site) = &Site::start("vm-compose", 1) else { return };
     let file = |runtime: &str, volume: &str| {
+        // With a host folder, the container would tie the service to the first server.
+        let folder = if volume == "new" { ", /srv/missing:/host" } else { "" };
         let text = format!(
             r#"services:
   back:
@@ -61,7 +63,7 @@ fn compose_service(site: &Site) {
     build: .
     command: [nc, -ll, -p, "7000", -e, sh, -c, 'while read -r line; do wget -qO- http://back/; cat /www/note; done']
     ports: ["7000:7000"]
-    volumes: ["{volume}:/www", "/srv/{volume}:/host"]
+    volumes: ["{volume}:/www"{folder}]
 volumes:
   {volume}: {{}}"#
         );

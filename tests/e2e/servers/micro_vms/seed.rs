@@ -62,6 +62,12 @@ fn each_manifest_of_the_seed_page_runs_without_a_setting() {
     site.expect(&format!("{} --rerun", apply("migrate-v123.yaml")), 1, "code 3");
     site.expect("ring logs production/migrate-v123", 0, "migrating postgres://broken");
     exits_are_exact(site);
+    // Only a real boot has the flags with which Debian mounts /run.
+    let mount = "{type: config, source: c, key: x, destination: /x, mode: '0755'}";
+    let job = format!("{{kind: job, image: 'myapp:v1.2.3', command: [/x], volumes: [{mount}], placement: {{nodes: [s2]}}}}");
+    let config = r##"{name: c, data: {x: "#!/bin/sh\nexit 0"}}"##;
+    site.client().write("script.yaml", &format!("configs:\n  c: {config}\ndeployments:\n  script: {job}")).unwrap();
+    site.ok(&format!("ring apply -n ci script.yaml {WAIT}"));
     site.ok("for name in production ci data-jobs; do ring namespace prune $name; done");
     let is_clean = || site.host(0).ok("! pgrep -f '[c]loud-hypervisor|[v]irtiofsd|_[_]vm-'").map(Some);
     eventually(SERVER_TIME, "the end of all processes of guests", is_clean).unwrap();
