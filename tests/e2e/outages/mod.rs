@@ -111,7 +111,7 @@ fn status_and_events_reveal_the_cause_of_each_outage() {
             wait_revealed(name, texts, || with_next_step(&site, &problem(&site, head)?));
         }
         let check = |name: &str| site.net.cluster.cli().run(["status", name, "--check"]).unwrap().code;
-        assert_eq!(["crash/web", "shop/web", "count/web"].map(check), [1, 1, 0].map(Some));
+        assert_eq!(["crash/web", "shop/web", "slow/web"].map(check), [1, 1, 0].map(Some));
     });
     site.repair_all().unwrap();
     for (name, head, filter, _, texts) in OUTAGES {
