@@ -108,7 +108,9 @@ impl Unpacker {
             }
             EntryType::Link => self.hard_link(entry, &at)?,
             EntryType::Fifo => {
-                mknodat(&parent, &name, FileType::Fifo, mode(entry)?, 0)?;
+                mknodat(&parent, &name, FileType::Fifo, Mode::empty(), 0)?;
+                // The mode of a new file would pass the umask.
+                chmodat(&parent, &name, mode(entry)?, AtFlags::empty())?;
                 self.set_owner(&at, entry)?;
             }
             EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => self.file(&at, entry)?,
