@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::JoinSet;
 
-use super::world::{NetworkNamespace, config, guest, host, instance, port, sockets_to, wait_until};
+use super::world::{NetworkNamespace, config, guest, host, instance, output, port, sockets_to, wait_until};
 
 /// Sends the same text to each client.
 pub(crate) async fn greet(space: &NetworkNamespace, port: u16, words: &'static str) {
@@ -154,7 +154,8 @@ fn udp_replies_are_routed_and_idle_clients_expire() {
         // Datagrams without a listener must not affect later ones.
         let early = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         early.send_to(b"early", to).await.unwrap();
-        wait_until("the datagram is forwarded", || async { sockets_to(&one, "-u") == 1 }).await;
+        let rejected = || async { output("awk '/^Udp: [0-9]/ { print $3 }' /proc/net/snmp") };
+        wait_until("the guest rejects the datagram", || async { one.space.run(rejected).await.trim() == "1" }).await;
         one.space
             .run(|| async {
                 let socket = UdpSocket::bind("0.0.0.0:53").await.expect("a free port");
