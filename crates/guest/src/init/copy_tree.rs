@@ -1,4 +1,4 @@
-//! Copies a directory with owners, modes, times and links.
+//! Copies a directory with owners, modes, times, links and extended attributes.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata, Permissions};
@@ -6,7 +6,10 @@ use std::io;
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt, lchown, symlink};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{AtFlags, CWD, FileType, Mode, Timespec, Timestamps, mknodat, syncfs, utimensat};
+use rustix::buffer::spare_capacity;
+use rustix::fs::{AtFlags, CWD, FileType, Mode, Timespec, Timestamps, XattrFlags};
+use rustix::fs::{lgetxattr, llistxattr, lsetxattr, mknodat, syncfs, utimensat};
+use rustix::io::Errno;
 
 /// Creates `to` as a copy of the directory `from`, and returns when it is on disk. Omits devices and sockets, because
 /// they mean nothing on the host.
@@ -23,13 +26,13 @@ pub(super) fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
                 pending.push((entry.path(), to.join(entry.file_name())));
             }
         }
-        created.push((to, source));
+        created.push((from, to, source));
     }
     // Each new entry changes the time of its directory, so the attributes come last.
-    created.iter().try_for_each(|(path, source)| set_attributes(path, source))?;
+    created.iter().try_for_each(|(from, to, source)| set_attributes(from, to, source))?;
     // One call for all files is fast, but old versions of virtiofs ignore it. So each file is synced too.
     let _ = syncfs(File::open(to)?);
-    created.iter().filter(|(_, source)| source.is_dir() || source.is_file()).try_for_each(|(path, _)| sync(path))
+    created.iter().filter(|(.., source)| source.is_dir() || source.is_file()).try_for_each(|(_, path, _)| sync(path))
 }
 
 pub(super) fn sync(path: &Path) -> io::Result<()> {
@@ -59,12 +62,50 @@ fn create(from: &Path, to: &Path, inodes: &mut BTreeMap<(u64, u64), PathBuf>) ->
     Ok(Some(source))
 }
 
-fn set_attributes(path: &Path, source: &Metadata) -> io::Result<()> {
+fn set_attributes(from: &Path, path: &Path, source: &Metadata) -> io::Result<()> {
     // A change of the owner clears the bits setuid and setgid, so it precedes the mode.
     lchown(path, Some(source.uid()), Some(source.gid()))?;
     if !source.is_symlink() {
         fs::set_permissions(path, Permissions::from_mode(source.mode() & 0o7777))?;
+        copy_extended_attributes(from, path)?;
     }
     let time = Timespec { tv_sec: source.mtime(), tv_nsec: source.mtime_nsec() };
     Ok(utimensat(CWD, path, &Timestamps { last_access: time, last_modification: time }, AtFlags::SYMLINK_NOFOLLOW)?)
+}
+
+/// Omits those that the file system or the host does not allow.
+fn copy_extended_attributes(from: &Path, to: &Path) -> io::Result<()> {
+    // The limit of Linux for a list and for a value.
+    const MAX_BYTES: usize = 65_536;
+    let mut names = Vec::with_capacity(MAX_BYTES);
+    match llistxattr(from, spare_capacity(&mut names)) {
+        Err(Errno::NOTSUP) => return Ok(()),
+        other => other?,
+    };
+    for name in names.split(|byte| *byte == 0).filter(|name| !name.is_empty()) {
+        let mut value = Vec::with_capacity(MAX_BYTES);
+        lgetxattr(from, name, spare_capacity(&mut value))?;
+        match lsetxattr(to, name, &value, XattrFlags::empty()) {
+            Err(Errno::NOTSUP | Errno::PERM) => {}
+            other => other?,
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_has_the_extended_attributes() {
+        let dir = tempfile::tempdir().unwrap();
+        let (from, to) = (dir.path().join("from"), dir.path().join("to"));
+        fs::create_dir(&from).and_then(|()| fs::write(from.join("file"), "x")).unwrap();
+        lsetxattr(from.join("file"), "user.origin", b"image", XattrFlags::empty()).unwrap();
+        copy_tree(&from, &to).unwrap();
+        let mut value = [0; 5];
+        lgetxattr(to.join("file"), "user.origin", &mut value).unwrap();
+        assert_eq!(&value, b"image");
+    }
 }

@@ -67,10 +67,13 @@ fn find(requested: &str, passwd: &str, group: &str) -> Result<User, String> {
         (None, None) => return Err(format!("user '{user}' is not in the image's /etc/passwd")),
     };
     let home = if home.is_empty() { default_home(uid) } else { home };
-    let ids = match group_name.filter(|of| !of.is_empty()) {
+    let mut ids = match group_name.filter(|of| !of.is_empty()) {
         Some(of) => Ids { uid, gid: group_id(of, group)?, groups: Vec::new() },
         None => Ids { uid, gid, groups: entry.map(|entry| memberships(entry.name, group)).unwrap_or_default() },
     };
+    // Otherwise a program with the bit setgid could drop this group, and so escape a mode that denies it access.
+    ids.groups.retain(|group| *group != ids.gid);
+    ids.groups.insert(0, ids.gid);
     Ok(User { ids, home: home.to_owned() })
 }
 
@@ -120,7 +123,7 @@ mod tests {
 
     #[test]
     fn users_are_found_by_name_and_number() {
-        let own = |uid, gid, groups: &[u32], home: &str| Ok((uid, gid, groups.to_vec(), home.to_owned()));
+        let own = |uid, gid, groups: &[u32], home: &str| Ok((uid, gid, [&[gid], groups].concat(), home.to_owned()));
         assert_eq!(found(""), own(0, 0, &[], "/root"));
         assert_eq!(found("ann"), own(1000, 100, &[10, 29], "/home/ann"));
         assert_eq!(found("1000"), own(1000, 100, &[10, 29], "/home/ann"));
