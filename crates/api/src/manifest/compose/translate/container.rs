@@ -50,6 +50,9 @@ fn namespaces(cx: &Context<'_>, service: &Service<'_>, out: &mut Item) {
     }
     match ipc.as_str() {
         "" | "private" | "shareable" => {}
+        "host" | "none" if service["runtime"].as_str() == "cloud-hypervisor" => {
+            cx.report.warn(Rank::Behaviour, ipc, "the guest has its own shared memory, up to half of its memory limit");
+        }
         "host" | "none" => cx.report.warn(Rank::Behaviour, ipc, "the instance has its own shared memory: set shm_size for more"),
         _ => cx.report.reject(ipc, SHARED),
     }
