@@ -35,6 +35,8 @@ impl Cpu {
 impl Memory {
     /// A regular expression for the text form.
     pub const PATTERN: &str = r"^[0-9]+((\.[0-9]{1,9})? ?[KMGT]i?)?$";
+    /// The smallest micro-VM with the kernel of a distribution, which needs more than half of it to boot.
+    pub const MIN_GUEST: Self = Self(160 << 20);
 }
 
 impl FromStr for Cpu {

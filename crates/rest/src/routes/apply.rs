@@ -29,7 +29,7 @@ use utoipa_axum::routes;
 
 use self::release::ReleaseOptions;
 use super::volumes::warnings as volume_warnings;
-use super::{crowding, data_warnings, dependencies, feasibility, missing_references, removals, route_secrets};
+use super::{crowding, data_warnings, dependencies, feasibility, missing_references, removals, route_secrets, runtime_changes};
 use crate::App;
 use crate::auth::{self, Caller, Resource, Verb};
 use crate::body::{Json, Raw};
@@ -110,7 +110,7 @@ async fn apply_deployments(
     let flags = Flags { force, rerun, confirms_retention, repeat: &repeat };
     let checks = manifest.deployments.iter().map(|one| volume_warnings::unused_backups(&app, &caller, &view.state, &one.spec));
     for (warnings, entry) in join_all(checks.collect::<Vec<_>>()).await.into_iter().zip(&mut manifest.deployments) {
-        entry.warnings.extend(warnings);
+        entry.warnings.extend(warnings.into_iter().chain(runtime_changes::raised_memory(&entry.spec)));
     }
     let is_partial = release.as_ref().is_some_and(|release| release.partial);
     let hide_omitted = |applied| release::without_omitted(applied, is_partial);
@@ -192,7 +192,7 @@ fn parse_manifest(body: &[u8], caller: &Caller, state: &State) -> Result<ParsedM
         violations.extend(feasibility::infeasible_ports(&manifest, state));
         violations.extend(dependencies::violations(&manifest, state));
         violations.extend(missing_references::driver_mismatches(&manifest, state));
-        violations.extend(super::runtime_changes::violations(&manifest, state));
+        violations.extend(runtime_changes::violations(&manifest, state));
     }
     if violations.is_empty() { Ok(manifest) } else { Err(ApiError::invalid(violations)) }
 }

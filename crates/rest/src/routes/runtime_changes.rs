@@ -3,7 +3,7 @@
 use ring_api::manifest::{ParsedDeployment, ParsedManifest};
 use ring_planner::transfers::has_runtime;
 use ring_state::{Deployment, State, Volume};
-use ring_types::{Kind, MountSpec, Name, Rule, RuntimeKind, Specification, Violation, VolumeDriver};
+use ring_types::{Kind, Memory, MountSpec, Name, Rule, RuntimeKind, Specification, Violation, VolumeDriver};
 
 pub(super) fn violations(manifest: &ParsedManifest, state: &State) -> Vec<Violation> {
     let check = |entry: &ParsedDeployment| {
@@ -88,4 +88,14 @@ fn missing_runtime(state: &State, spec: &Specification) -> Option<String> {
         }
     };
     Some(format!("{reason}: keep the runtime, or install it; `ring node inspect {}` shows what is missing", lacking.name))
+}
+
+/// Warns about a limit that suits a container, but is too small for a kernel.
+pub(super) fn raised_memory(spec: &Specification) -> Option<String> {
+    let boots_image = spec.runtime == RuntimeKind::CloudHypervisor && !spec.image.starts_with('/');
+    let limit = spec.resources.limits.memory.filter(|limit| boots_image && *limit < Memory::MIN_GUEST)?;
+    Some(format!(
+        "the guest gets {} instead of the limit {limit}, because its kernel needs that much, unless its node has kernel_path",
+        Memory::MIN_GUEST
+    ))
 }

@@ -81,6 +81,7 @@ fn exits_are_exact(site: &Site) {
         site.client().write("job.yaml", &format!("deployments:\n  {name}: {entry}")).unwrap();
         format!("ring apply -n ci job.yaml {WAIT}")
     };
+    site.expect(&format!("{} --dry-run", job("code", "exit 42").replace(WAIT, "")), 0, "gets 160Mi instead of the limit 32Mi");
     site.expect(&job("code", "exit 42"), 1, "code 42");
     site.expect("ring run --rm -n ci --runtime cloud-hypervisor myapp:v1.2.3 missing", 127, "");
     site.expect(&job("memory", "exec tail /dev/zero"), 1, "memory");
