@@ -26,9 +26,29 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
 /// # Errors
 /// File system errors. The message contains the path.
 pub fn write(path: &Path, record: &impl Serialize) -> io::Result<()> {
-    let staged = stage(path, record)?;
+    let staged = stage(path, record, File::sync_all)?;
     let done = fs::rename(&staged, path).and_then(|()| sync_parent(path));
     done.map_err(|error| discard(&staged, path, &error))
+}
+
+/// Writes or replaces a record that a power cut may lose or damage. Only [`read_volatile`] may read it.
+///
+/// # Errors
+/// File system errors. The message contains the path.
+pub fn write_volatile(path: &Path, record: &impl Serialize) -> io::Result<()> {
+    let staged = stage(path, record, |_| Ok(()))?;
+    fs::rename(&staged, path).map_err(|error| discard(&staged, path, &error))
+}
+
+/// Like [`read`], but a damaged record counts as missing.
+///
+/// # Errors
+/// When the file cannot be read.
+pub fn read_volatile<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
+    match read(path) {
+        Err(error) if matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::InvalidData) => Ok(None),
+        other => other,
+    }
 }
 
 /// Writes a record if none exists. Returns true after this record is on disk.
@@ -36,7 +56,7 @@ pub fn write(path: &Path, record: &impl Serialize) -> io::Result<()> {
 /// # Errors
 /// File system errors. The message contains the path.
 pub fn write_new(path: &Path, record: &impl Serialize) -> io::Result<bool> {
-    let staged = stage(path, record)?;
+    let staged = stage(path, record, File::sync_all)?;
     let linked = fs::hard_link(&staged, path);
     let _ = fs::remove_file(&staged);
     match linked {
@@ -55,7 +75,7 @@ pub fn sync_dir(path: &Path) -> io::Result<()> {
 }
 
 /// Writes the content to a file with a unique temporary name.
-fn stage(path: &Path, record: &impl Serialize) -> io::Result<PathBuf> {
+fn stage(path: &Path, record: &impl Serialize, sync: fn(&File) -> io::Result<()>) -> io::Result<PathBuf> {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     let mut name = path.as_os_str().to_owned();
     name.push(format!(".{}-{}.tmp", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed)));
@@ -67,7 +87,7 @@ fn stage(path: &Path, record: &impl Serialize) -> io::Result<PathBuf> {
         .truncate(true)
         .mode(0o600)
         .open(&staged)
-        .and_then(|mut file| file.write_all(&bytes).and_then(|()| file.sync_all()));
+        .and_then(|mut file| file.write_all(&bytes).and_then(|()| sync(&file)));
     written.map(|()| staged.clone()).map_err(|error| discard(&staged, path, &error))
 }
 
@@ -87,6 +107,18 @@ fn with_path(path: &Path, error: &io::Error) -> io::Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_volatile_record_that_a_power_cut_has_damaged_is_missing() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("record");
+        write_volatile(&path, &[7]).unwrap();
+        assert_eq!(read_volatile(&path).unwrap(), Some([7]));
+        for damaged in ["", "[7", "\0\0\0"] {
+            fs::write(&path, damaged).unwrap();
+            assert_eq!(read_volatile::<[u8; 1]>(&path).unwrap(), None);
+        }
+    }
 
     #[test]
     fn the_first_of_two_exclusive_records_wins() {

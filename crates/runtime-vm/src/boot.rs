@@ -21,11 +21,14 @@ use tokio::sync::OnceCell;
 
 use self::kernel::Kernel;
 use crate::config::VmConfig;
+use crate::host::version::is_at_least;
 
 #[derive(Clone, Debug)]
 pub(crate) struct BootFiles {
     pub(crate) kernel: PathBuf,
     pub(crate) initramfs: PathBuf,
+    /// False if the version of the kernel is unknown.
+    pub(crate) has_acls: bool,
 }
 
 /// Keeps the first usable files, so an upgrade of the host changes nothing before the next start of the agent.
@@ -64,7 +67,7 @@ fn prepare(config: &VmConfig, kernel: Kernel) -> Result<BootFiles, String> {
                 if path.is_dir() { remove_all(&path) } else { fs::remove_file(&path) }?;
             }
         }
-        io::Result::Ok(BootFiles { kernel: kernel.image, initramfs })
+        io::Result::Ok(BootFiles { has_acls: is_at_least(&kernel.version, (5, 13)), kernel: kernel.image, initramfs })
     };
     write().map_err(|error| format!("cannot write the files in {}: {error}", dir.display()))
 }

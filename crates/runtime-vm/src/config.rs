@@ -27,9 +27,6 @@ pub const DEFAULT_CPUS: u32 = 1;
 /// Minimum memory of a micro-VM. No kernel boots with less.
 pub const MIN_MEMORY: Memory = Memory(64 << 20);
 
-/// Minimum memory with the kernel of a distribution, which needs more than half of it to boot.
-pub(crate) const MIN_INSTALLED_KERNEL_MEMORY: Memory = Memory(160 << 20);
-
 /// Maximum length of the path of a Unix socket, without the final zero byte.
 const MAX_SOCKET_PATH: usize = 107;
 

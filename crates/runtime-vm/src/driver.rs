@@ -16,7 +16,7 @@ use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::boot::GuestBoot;
-use crate::config::{MIN_INSTALLED_KERNEL_MEMORY, MIN_MEMORY, VmConfig};
+use crate::config::{MIN_MEMORY, VmConfig};
 use crate::guest::exec_and_stats;
 use crate::host::files::{blocking, remove_file};
 use crate::host::probe::HostProbe;
@@ -117,7 +117,7 @@ impl VmRuntime {
         let machines = Arc::new(Machines::new(files, vms, config.timeouts.guest, shutdown.clone()));
         let preparer = Preparer {
             host: config.host,
-            min_memory: if config.kernel.is_some() { MIN_MEMORY } else { MIN_INSTALLED_KERNEL_MEMORY },
+            min_memory: if config.kernel.is_some() { MIN_MEMORY } else { ring_types::Memory::MIN_GUEST },
             shares: config.shares.clone(),
             rootfs,
             instances: Arc::clone(&instances),

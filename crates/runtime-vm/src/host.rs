@@ -6,3 +6,4 @@ pub(crate) mod probe;
 pub(crate) mod punch_hole;
 pub mod requirements;
 pub(crate) mod spawn;
+pub(crate) mod version;

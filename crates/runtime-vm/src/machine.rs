@@ -193,10 +193,9 @@ impl Machine {
     }
 
     /// Writes a record on a thread for blocking work. Retries until it succeeds, because the next step depends on the record.
-    async fn persist<T: serde::Serialize + Clone + Send + 'static>(&self, path: std::path::PathBuf, record: T) {
+    async fn persist(&self, write: impl FnOnce() -> std::io::Result<()> + Clone + Send + 'static) {
         loop {
-            let (path, record) = (path.clone(), record.clone());
-            match blocking(move || crate::instance::record::write(&path, &record)).await {
+            match blocking(write.clone()).await {
                 Ok(()) => return,
                 Err(error) => tracing::error!(instance = %self.instance, %error, "cannot write a record; retrying"),
             }

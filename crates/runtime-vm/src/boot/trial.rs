@@ -88,7 +88,7 @@ fn workload(has_volume: bool) -> Workload {
     let mut spec = Specification::new(Name::least(), Name::least(), Kind::Job, RuntimeKind::CloudHypervisor, "trial");
     // The root is empty, so the init is the only program.
     spec.command = vec!["/proc/1/exe".to_owned(), ring_guest::TRIAL_ARGUMENT.to_owned()];
-    spec.resources.limits.memory = Some(crate::config::MIN_INSTALLED_KERNEL_MEMORY);
+    spec.resources.limits.memory = Some(ring_types::Memory::MIN_GUEST);
     spec.volumes.extend(has_volume.then(|| anonymous_mount("/volume")));
     Workload {
         instance: InstanceId(Uuid::new_v4()),

@@ -174,14 +174,12 @@ fn forwarding() -> Requirement {
 }
 
 async fn virtiofsd(config: &SharesConfig) -> Requirement {
-    let found = match shares::find_virtiofsd(config) {
+    let found = match shares::locate_virtiofsd(config) {
         Ok(path) => config.versions.get(&path).await.map(|version| format!("{version}, {}", path.display())),
         Err(reason) => Err(reason),
     };
     let without = "micro-VMs have no volumes or bind mounts, and a restart loses the files in a VOLUME of an image";
-    let remedy = "apt install virtiofsd (Debian 13, Ubuntu 24.04), or cargo install virtiofsd; for another path, set \
-                  server.runtime.cloud_hypervisor.virtiofsd_path";
-    Requirement::new("virtiofsd", found, Severity::Optional, without, remedy).configured(config.program.is_some())
+    Requirement::new("virtiofsd", found, Severity::Optional, without, shares::INSTALL).configured(config.program.is_some())
 }
 
 fn mke2fs() -> Requirement {

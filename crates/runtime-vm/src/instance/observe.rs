@@ -40,7 +40,7 @@ pub(crate) fn observe(dir: &InstanceDir) -> io::Result<InstanceState> {
     if let Some(exit) = record::read(&dir.exit())? {
         return Ok(InstanceState::Exited(exit));
     }
-    if let Some(started) = record::read(&dir.started())? {
+    if let Some(started) = record::read_volatile(&dir.started())? {
         return Ok(InstanceState::Running(started));
     }
     if record::read::<StartRecord>(&dir.starting())?.is_some() {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use ring_guest::{Mount, Network};
 use ring_runtime::Workload;
 use ring_runtime_host::proc::ProcessId;
-pub(crate) use ring_runtime_host::record::{read, sync_dir, write, write_new};
+pub(crate) use ring_runtime_host::record::{read, read_volatile, sync_dir, write, write_new, write_volatile};
 use ring_types::{DeploymentId, ExitOutcome, Generation, ImageConfig, Memory, Specification, Timestamp, VolumeId};
 use serde::{Deserialize, Serialize};
 
@@ -103,7 +103,8 @@ pub(crate) struct StartRecord {
     pub(crate) at: Timestamp,
 }
 
-/// The workload is running, or a disk image was booted.
+/// The workload is running, or a disk image was booted. It is volatile, because after a power cut the [`StartRecord`] alone
+/// gives the same outcome.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StartedRecord {
     pub(crate) at: Timestamp,

@@ -195,7 +195,7 @@ impl Adopter {
                 record: record::read(&dir.record())?,
                 vmm: record::read(&dir.vmm())?,
                 starting: record::read(&dir.starting())?,
-                started: record::read(&dir.started())?,
+                started: record::read_volatile(&dir.started())?,
                 ended: record::read::<ExitRecord>(&dir.exit())?.is_some(),
             })
         })

@@ -68,10 +68,12 @@ impl DeviceManager {
         &self,
         instance: InstanceId,
         record: &InstanceRecord,
+        guest_has_acls: bool,
     ) -> Result<(GuestDevices, Devices), RuntimeError> {
         let (mut guest_devices, mut devices) = (GuestDevices::default(), Devices::default());
         let dir = self.instances.dir(instance);
-        let served = shares::start(&self.shares, share_dirs(&dir), instance, (&record.spec, &record.volume_ids)).await?;
+        let config = SharesConfig { guest_has_acls, ..self.shares.clone() };
+        let served = shares::start(&config, share_dirs(&dir), instance, (&record.spec, &record.volume_ids)).await?;
         guest_devices.mounts = served.iter().map(Into::into).collect();
         devices.shares = served.into_iter().map(|share| (share.tag, share.socket)).collect();
         let attached = self.attach_network(instance, record).await?;

@@ -81,25 +81,26 @@ impl Starter {
     async fn try_boot(&self, instance: InstanceId, record: InstanceRecord) -> Result<(), RuntimeError> {
         let refuse = |message: String| start_error(instance, StartFailure::Create, &message);
         let program = self.config.program().ok_or_else(|| refuse(no_program(&self.config)))?;
-        let payload = match record.boot {
-            BootSource::Image(_) => machine_config::image_payload(&self.config, self.boot.files().await.map_err(refuse)?),
-            BootSource::Disk(_) => machine_config::disk_payload(&self.config).map_err(refuse)?,
+        let (payload, has_acls) = match record.boot {
+            BootSource::Image(_) => {
+                let files = self.boot.files().await.map_err(refuse)?;
+                (machine_config::image_payload(&self.config, files), files.has_acls)
+            }
+            BootSource::Disk(_) => (machine_config::disk_payload(&self.config).map_err(refuse)?, false),
         };
         let dir = self.instances.dir(instance);
-        let new_dir = dir.clone();
-        blocking(move || {
-            // An earlier start may have been cancelled.
-            remove_file(&new_dir.killed())?;
-            make_dir(new_dir.sockets())
-        })
-        .await?;
-        let (guest_devices, devices) = self.resources.devices.attach(instance, &record).await?;
         let exit_behaviour = self.exit_behaviour(&record, &program).await;
-        // The call returns when the program runs, which takes long on a busy host.
         let (config, own_dir, own_program) = (Arc::clone(&self.config), dir.clone(), program.clone());
-        let process = blocking(move || Ok(vmm::start(&config, &own_program, &own_dir, exit_behaviour)))
-            .await?
-            .map_err(|error| refuse(format!("cannot execute '{}': {error}", program.display())))?;
+        let spawn = move || {
+            // An earlier start may have been cancelled.
+            remove_file(&own_dir.killed())?;
+            make_dir(own_dir.sockets())?;
+            Ok(vmm::start(&config, &own_program, &own_dir, exit_behaviour))
+        };
+        let process =
+            blocking(spawn).await?.map_err(|error| refuse(format!("cannot execute '{}': {error}", program.display())))?;
+        // The VMM needs no device before its configuration, so it starts meanwhile.
+        let (guest_devices, devices) = self.resources.devices.attach(instance, &record, has_acls).await?;
         let vmm = VmmRecord {
             boot: proc::boot_id(),
             process,
@@ -112,11 +113,11 @@ impl Starter {
         let api = self.resources.api(instance);
         let failed = |error: VmmApiError| api_error(instance, &error, &vmm::log_tail(&dir));
         let create = async {
+            let config = machine_config::vm_config(payload, &record, &devices, &dir);
             tokio::select! {
-                ready = api.wait_ready() => ready.map(drop).map_err(failed)?,
-                () = proc::wait_exit(process) => return Err(refuse(format!("the VMM exited during its start{}", vmm::log_tail(&dir)))),
+                created = api.create(&config) => created.map_err(failed),
+                () = proc::wait_exit(process) => Err(refuse(format!("the VMM exited during its start{}", vmm::log_tail(&dir)))),
             }
-            api.create(&machine_config::vm_config(payload, &record, &devices, &dir)).await.map_err(failed)
         };
         // The files are written while the VMM starts. All have to end before a cleanup.
         let (recorded, log_file, created, ()) = tokio::join!(
@@ -212,7 +213,7 @@ impl Starter {
     ) -> Result<(), RuntimeError> {
         let dir = self.instances.dir(instance);
         let written = blocking(move || {
-            let started = record::read::<StartedRecord>(&dir.started())?;
+            let started = record::read_volatile::<StartedRecord>(&dir.started())?;
             let started_at = started.map(|started| started.at);
             record::write_new(&dir.exit(), &ExitRecord { outcome, started_at, finished_at: ring_runtime::now(), detail })
         });

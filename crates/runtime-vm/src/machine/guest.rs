@@ -128,7 +128,8 @@ impl Machine {
             return;
         }
         let started = StartedRecord { at: self.clamp_time(at), address: self.vmm.wiring.address.clone() };
-        self.persist(self.dir.started(), started.clone()).await;
+        let (path, written) = (self.dir.started(), started.clone());
+        self.persist(move || record::write_volatile(&path, &written)).await;
         self.started = Some(started);
         self.set_stage(Stage::Running);
     }

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{Machine, MachineEnd, Stage};
 use crate::guest::connection::GuestEvent;
 use crate::host::files::blocking;
-use crate::instance::record::ExitRecord;
+use crate::instance::record::{self, ExitRecord};
 use crate::vmm;
 use ring_runtime_host::proc;
 
@@ -109,7 +109,8 @@ impl Machine {
         }
         let started_at = self.started.as_ref().map(|started| started.at);
         let finished_at = at.map_or_else(ring_runtime::now, |at| self.clamp_time(at));
-        self.persist(self.dir.exit(), ExitRecord { outcome, started_at, finished_at, detail }).await;
+        let (path, exit) = (self.dir.exit(), ExitRecord { outcome, started_at, finished_at, detail });
+        self.persist(move || record::write(&path, &exit)).await;
         // This stage would confirm the start, whose caller needs the error with its obstacle.
         if !is_refused {
             self.set_stage(Stage::Ended);

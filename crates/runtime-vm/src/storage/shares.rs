@@ -40,6 +40,9 @@ use serde::{Deserialize, Serialize};
 /// Distributions install `virtiofsd` outside of `$PATH`.
 const DEFAULT_SEARCH: [&str; 4] = ["virtiofsd", "/usr/libexec/virtiofsd", "/usr/lib/virtiofsd", "/usr/lib/qemu/virtiofsd"];
 
+pub(crate) const INSTALL: &str = "install it with 'apt install virtiofsd' (Debian 13, Ubuntu 24.04) or 'cargo install virtiofsd', \
+                                  or set server.runtime.cloud_hypervisor.virtiofsd_path";
+
 /// Maximum length of the path of a Unix socket in bytes.
 const MAX_SOCKET_PATH: usize = 107;
 
@@ -58,6 +61,8 @@ pub struct SharesConfig {
     pub start_timeout: Duration,
     /// Cached version of the program.
     pub versions: VersionCache,
+    /// The kernel of the guest is known to support ACLs over virtiofs.
+    pub guest_has_acls: bool,
 }
 
 impl SharesConfig {
@@ -70,6 +75,7 @@ impl SharesConfig {
             sandbox: Sandbox::default(),
             start_timeout: Duration::from_secs(10),
             versions: VersionCache::default(),
+            guest_has_acls: false,
         }
     }
 }
@@ -207,17 +213,20 @@ pub fn needs_virtiofsd(spec: &Specification) -> bool {
 }
 
 /// Returns the path of `virtiofsd`, or an error with installation instructions.
-pub(crate) fn find_virtiofsd(config: &SharesConfig) -> Result<PathBuf, String> {
-    const GET: &str = "install it: 'apt install virtiofsd' (Debian 13), or 'cargo install virtiofsd'";
+fn find_virtiofsd(config: &SharesConfig) -> Result<PathBuf, String> {
+    locate_virtiofsd(config).map_err(|problem| format!("volumes and bind mounts need virtiofsd, but {problem}; {INSTALL}"))
+}
+
+pub(crate) fn locate_virtiofsd(config: &SharesConfig) -> Result<PathBuf, String> {
     let locate = |path: &PathBuf| {
         let found = if path.components().count() > 1 { Some(path.clone()) } else { find_program(&path.to_string_lossy()) };
         found.filter(|path| is_program(path))
     };
     if let Some(path) = &config.program {
-        return locate(path).ok_or_else(|| format!("virtiofsd: the configured '{}' is not executable; {GET}", path.display()));
+        return locate(path).ok_or_else(|| format!("the configured '{}' is not executable", path.display()));
     }
     let found = config.search.iter().find_map(locate);
-    found.ok_or_else(|| format!("volumes and bind mounts need virtiofsd, which is missing on this host; {GET}"))
+    found.ok_or_else(|| "it is missing on this host".to_owned())
 }
 
 fn refuse(instance: InstanceId, message: &str) -> RuntimeError {

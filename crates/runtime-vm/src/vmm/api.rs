@@ -42,15 +42,6 @@ pub(crate) enum VmmApiError {
     InvalidReply { call: &'static str, cause: String },
 }
 
-/// Reply to `vmm.ping`.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub(crate) struct Ping {
-    pub(crate) version: String,
-    /// Process id of the VMM.
-    #[serde(default)]
-    pub(crate) pid: i64,
-}
-
 /// State of a VM. After a shutdown, it is `Created` again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 pub(crate) enum VmState {
@@ -77,22 +68,18 @@ impl VmmApi {
         Self { socket: socket.to_owned(), timeouts }
     }
 
-    /// Retries until the VMM replies. The socket can exist before the VMM accepts connections.
-    pub(crate) async fn wait_ready(&self) -> Result<Ping, VmmApiError> {
+    /// Retries while the VMM starts. The socket can exist before the VMM accepts connections.
+    pub(crate) async fn create(&self, config: &Value) -> Result<(), VmmApiError> {
         let (begun, deadline) = (Instant::now(), Instant::now() + self.timeouts.call);
         loop {
-            match self.get("vmm.ping", deadline.saturating_duration_since(Instant::now())).await {
+            match self.call("vm.create", Method::PUT, Some(config), self.timeouts.call).await {
                 Err(VmmApiError::Unreachable { .. }) if Instant::now() < deadline => {
                     // A VMM needs a few milliseconds. On a busy host, frequent attempts would slow it further.
                     tokio::time::sleep(RETRY_INTERVAL + begun.elapsed() / 8).await;
                 }
-                other => return other,
+                other => return other.map(drop),
             }
         }
-    }
-
-    pub(crate) async fn create(&self, config: &Value) -> Result<(), VmmApiError> {
-        self.call("vm.create", Method::PUT, Some(config), self.timeouts.call).await.map(drop)
     }
 
     pub(crate) async fn boot(&self) -> Result<(), VmmApiError> {
@@ -245,14 +232,14 @@ mod tests {
         let socket = dir.path().join("api");
         let _listener = UnixListener::bind(&socket).unwrap();
         let api = VmmApi::new(&socket, SHORT);
-        assert!(matches!(api.wait_ready().await.unwrap_err(), VmmApiError::TimedOut { .. }));
+        assert!(matches!(api.create(&Value::Null).await.unwrap_err(), VmmApiError::TimedOut { .. }));
         assert!(matches!(api.boot().await.unwrap_err(), VmmApiError::TimedOut { call: "vm.boot", .. }));
     }
 
     #[tokio::test]
     async fn a_missing_vmm_is_reported_after_the_timeout() {
         let dir = tempfile::tempdir().unwrap();
-        let error = VmmApi::new(&dir.path().join("api"), SHORT).wait_ready().await.unwrap_err();
+        let error = VmmApi::new(&dir.path().join("api"), SHORT).create(&Value::Null).await.unwrap_err();
         assert!(matches!(error, VmmApiError::Unreachable { .. }), "{error}");
     }
 }

@@ -346,6 +346,30 @@ async fn mounts_pass_the_conformance_suite_with_a_real_virtiofsd() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_guest_follows_the_acls_of_a_mount() {
+    let Some(stock) = FullHost::new().filter(|stock| stock.world.config.shares.program.is_some()) else {
+        return ring_guard::skip("the test needs a stock kernel and virtiofsd");
+    };
+    let runtime = stock.open().await;
+    let dir = stock.world.dir.path().join("shared");
+    std::fs::create_dir(&dir).and_then(|()| std::fs::write(dir.join("file"), "x")).unwrap();
+    // Entries for the owner, user 1000, the group, the mask and all others, each with its rights.
+    let entries = [(0x01_u16, 6_u16), (0x02, 4), (0x04, 0), (0x10, 4), (0x20, 0)];
+    let bytes = entries.map(|(kind, rights)| [&kind.to_le_bytes()[..], &rights.to_le_bytes(), &1000_u32.to_le_bytes()].concat());
+    let acl = [2_u32.to_le_bytes().to_vec(), bytes.concat()].concat();
+    rustix::fs::setxattr(dir.join("file"), "system.posix_acl_access", &acl, rustix::fs::XattrFlags::empty()).unwrap();
+    for (user, code) in [("1000", 0), ("1001:0", 1)] {
+        let mut job = stock.workload(&["cat", "/shared/file"]);
+        let spec = Arc::make_mut(&mut job.spec);
+        spec.process.user = Some(user.to_owned());
+        let (kind, access) = (ring_types::VolumeKind::Bind, ring_types::Permission::ReadWrite);
+        spec.volumes = vec![conformance::mounts::volume(kind, &dir.to_string_lossy(), "/shared".as_ref(), access)];
+        stock.launch(&runtime, &job).await;
+        assert_eq!(stock.wait_removed(&runtime, &job).await, ExitOutcome::Code(code), "{user}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_manual_has_the_differences_from_docker() {
     let Some(stock) = FullHost::new() else { return };
     conformance::differences::check(&stock.open().await, &|command| stock.workload(command)).await;

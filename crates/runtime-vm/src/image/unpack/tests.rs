@@ -167,7 +167,7 @@ fn attributes_are_those_of_the_image() {
     place.unpack(&[tar]).unwrap();
     assert_eq!(place.names(), ["dir", "dir/file", "dir/same", "fifo", "su"], "device nodes are skipped");
     let found = |name: &str| fs::symlink_metadata(place.tree.join(name)).unwrap();
-    assert_eq!(found("su").mode() & 0o7777, 0o4755);
+    assert_eq!([found("su"), found("fifo")].map(|entry| entry.mode() & 0o7777), [0o4755, 0o755]);
     assert_eq!((found("dir/file").ino(), found("dir/file").nlink()), (found("dir/same").ino(), 2));
     assert_eq!((found("dir").mtime(), found("dir/file").mtime()), (1_000_000_000, 1_000_000_000));
     if rustix::process::geteuid().is_root() {

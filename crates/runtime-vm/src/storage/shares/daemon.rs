@@ -28,6 +28,7 @@ use tokio::time::timeout;
 
 use super::{PlannedShare, Share, ShareDirs, SharesConfig};
 use crate::host::spawn;
+use crate::host::version::is_at_least;
 use ring_runtime_host::dir_watch::DirWatch;
 use ring_runtime_host::proc::{self, ProcessId};
 
@@ -101,7 +102,9 @@ async fn start(
     let shared = if file.is_some() { &inside } else { &planned.source };
     command.arg("--shared-dir").arg(shared).arg("--socket-path").arg(&socket);
     command.args(["--sandbox", config.sandbox.as_str(), "--cache", "auto", "--log-level", "warn"]);
-    if planned.read_only && has_read_only(version) {
+    command.args(attribute_options(version, config.guest_has_acls, &planned.source));
+    // Older versions rely on the read-only mount in their namespace.
+    if planned.read_only && is_at_least(version, (1, 13)) {
         command.arg("--readonly");
     }
     command.stdout(Stdio::null()).stderr(log);
@@ -125,10 +128,12 @@ async fn start(
     Ok(StartingDaemon { share, process, notice })
 }
 
-/// Returns whether this version supports `--readonly`. Older versions rely on the read-only mount in their namespace.
-fn has_read_only(version: &str) -> bool {
-    let mut numbers = version.split('.').map(|number| number.parse::<u32>().unwrap_or_default());
-    (numbers.next().unwrap_or_default(), numbers.next().unwrap_or_default()) >= (1, 13)
+/// Enables extended attributes and ACLs. Versions before 1.14 refuse a guest that cannot use the requested ACLs.
+pub(super) fn attribute_options(version: &str, guest_has_acls: bool, source: &Path) -> Vec<&'static str> {
+    let acls = if is_at_least(version, (1, 14)) { Some("--posix-acl=auto") } else { guest_has_acls.then_some("--posix-acl") };
+    // Without this option, the guest asks for the capabilities of a file before each write. It does not work on NFS.
+    let is_local = rustix::fs::statfs(source).is_ok_and(|found| found.f_type != rustix::fs::NFS_SUPER_MAGIC);
+    [Some("--xattr"), acls, is_local.then_some("--killpriv-v2")].into_iter().flatten().collect()
 }
 
 /// Starts a program in a new mount namespace, after `prepare` has changed the mounts. A child process inherits the namespace of

@@ -290,3 +290,11 @@ async fn the_real_virtiofsd_serves_only_its_share() {
     }
     assert_eq!(fs::read_to_string(world.host("one")).unwrap(), "1");
 }
+
+#[test]
+fn acls_are_requested_only_where_they_cannot_prevent_the_mount() {
+    let options = |version, guest_has_acls| daemon::attribute_options(version, guest_has_acls, Path::new("/")).join(" ");
+    assert_eq!(options("1.14.0", false), "--xattr --posix-acl=auto --killpriv-v2");
+    assert_eq!(options("1.10.0", true), "--xattr --posix-acl --killpriv-v2");
+    assert_eq!(options("1.13.2", false), "--xattr --killpriv-v2");
+}
