@@ -85,6 +85,7 @@ fn hear(guest: &mut UnixStream) -> ToHost {
 
 fn arguments(command: &mut Command, booted: &VmFiles, dir: &Path) {
     command.arg("--kernel").arg(&booted.kernel).args(["--cmdline", &cmdline(), "--cpus", "boot=1"]);
+    command.arg("--initramfs").arg(&booted.initramfs);
     command.arg("--memory").arg(format!("size={MEMORY},shared=on"));
     command.arg("--disk").arg(format!("path={},readonly=on,image_type=raw", booted.disk.display()));
     command.arg("--vsock").arg(format!("cid=3,socket={}", dir.join("vsock").display()));
@@ -97,7 +98,7 @@ fn calls(booted: &VmFiles, dir: &Path) {
         std::thread::sleep(Duration::from_millis(1));
     }
     let config = json!({
-        "payload": { "kernel": booted.kernel, "cmdline": cmdline() },
+        "payload": { "kernel": booted.kernel, "initramfs": booted.initramfs, "cmdline": cmdline() },
         "cpus": { "boot_vcpus": 1, "max_vcpus": 1 },
         "memory": { "size": MEMORY, "shared": true },
         "disks": [{ "path": booted.disk, "readonly": true, "image_type": "Raw" }],

@@ -1,6 +1,6 @@
 //! Measures the overhead of the runtime compared with its VMM alone.
 //!
-//! Both use the same kernel and devices, and take turns in one run. The kernel is minimal (see `tests/tiny`), so that the guest
+//! Both use the same kernel, initramfs and devices, and take turns in one run. The kernel is minimal (see `tests/tiny`), so that the guest
 //! does not hide the overhead.
 //!
 //! Start it with `cargo bench -p ring-runtime-vm`. It has the same requirements as `tests/tiny`. Arguments after `--` change the
@@ -46,13 +46,13 @@ use table::Table;
 #[command(name = "machines")]
 struct Arguments {
     /// Number of starts of a single machine
-    #[arg(long, default_value_t = 30)]
+    #[arg(long, default_value_t = 100)]
     times: usize,
     /// Number of concurrent machines
     #[arg(long, default_value_t = 50)]
     machines: usize,
     /// Number of rounds with concurrent machines
-    #[arg(long, default_value_t = 3)]
+    #[arg(long, default_value_t = 9)]
     rounds: usize,
     /// Argument that `cargo bench` adds to all benchmarks
     #[arg(long, hide = true)]
@@ -64,6 +64,7 @@ struct Arguments {
 struct VmFiles {
     program: PathBuf,
     kernel: PathBuf,
+    initramfs: PathBuf,
     disk: PathBuf,
 }
 
@@ -91,18 +92,18 @@ fn main() {
     let Some(kernel) = tiny::kernel(dir.path()) else { return };
     let disk = dir.path().join("root.ext4");
     std::fs::write(&disk, vec![0; 1 << 20]).unwrap();
-    let booted = VmFiles { program, kernel, disk };
     let machine = machine::Machine::inspect().unwrap();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
-    let tables = runtime.block_on(measure(&booted, &arguments));
+    let tables = runtime.block_on(measure(program, kernel, disk, &arguments));
     out::line(&machine.describe().unwrap());
     for table in tables {
         out::line(&format!("\n{}", table.render()));
     }
 }
 
-async fn measure(booted: &VmFiles, arguments: &Arguments) -> [Table; 3] {
-    let ours = RingRuntime::open(booted).await;
+async fn measure(program: PathBuf, kernel: PathBuf, disk: PathBuf, arguments: &Arguments) -> [Table; 3] {
+    let ours = RingRuntime::open(&program, &kernel, &disk).await;
+    let booted = &VmFiles { program, kernel, initramfs: ours.initramfs().await, disk };
     let one = one(&ours, booted, arguments.times).await;
     let many = many(&ours, booted, arguments).await;
     [one, many, memory::measure(&ours, booted, arguments.machines).await]

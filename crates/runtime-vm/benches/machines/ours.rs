@@ -1,7 +1,7 @@
 //! Starts the same machines with the runtime.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use ring_runtime_vm::{HostResources, RootImage, RootfsProvider, VmConfig, VmRunt
 use ring_types::{ExitOutcome, Generation, InstanceId, Kind, Memory, Name, RuntimeKind, Span, Specification};
 use uuid::Uuid;
 
-use crate::{CMDLINE, MEMORY, VmFiles};
+use crate::{CMDLINE, MEMORY};
 
 /// A runtime that uses one root file system for all images.
 pub(crate) struct RingRuntime {
@@ -30,20 +30,26 @@ impl RootfsProvider for OneRoot {
 }
 
 impl RingRuntime {
-    pub(crate) async fn open(booted: &VmFiles) -> Self {
+    pub(crate) async fn open(program: &Path, kernel: &Path, disk: &Path) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let config = VmConfig {
-            binary: booted.program.clone(),
-            kernel: Some(booted.kernel.clone()),
+            binary: program.to_owned(),
+            kernel: Some(kernel.to_owned()),
             cmdline: CMDLINE.to_owned(),
             host: HostResources { cpus: 64, memory: Memory(1 << 50) },
             network: None,
             socket_dir: dir.path().join("s"),
             ..VmConfig::new(dir.path().join("data"))
         };
-        let roots = Arc::new(OneRoot(booted.disk.clone()));
+        let roots = Arc::new(OneRoot(disk.to_owned()));
         let runtime = VmRuntime::with_roots(config.clone(), roots).await.unwrap();
         Self { runtime, config, _dir: dir }
+    }
+
+    /// Returns the file with the init, which the first start writes.
+    pub(crate) async fn initramfs(&self) -> PathBuf {
+        self.stop(&self.start().await.1).await;
+        std::fs::read_dir(self.config.data_dir.join("boot")).unwrap().next().unwrap().unwrap().path()
     }
 
     /// Starts a prepared machine. Returns the time until the runtime has recorded the start.

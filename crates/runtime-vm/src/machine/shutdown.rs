@@ -95,7 +95,7 @@ impl Machine {
     /// Stores the exit status, and then reports it, first to the guest.
     async fn record_exit(&mut self, ending: MachineEnd) {
         self.log_file.finish(Self::now()).await;
-        let killed = self.was_killed().await;
+        let killed = matches!(ending, MachineEnd::PoweredOff | MachineEnd::Lost(_)) && self.was_killed().await;
         let is_refused = matches!(ending, MachineEnd::UnknownUser(_));
         let is_reported =
             is_refused || matches!(ending, MachineEnd::Exited(_) | MachineEnd::StartFailed(..) | MachineEnd::CommandFailed(..));
