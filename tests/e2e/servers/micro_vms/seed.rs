@@ -68,6 +68,14 @@ fn each_manifest_of_the_seed_page_runs_without_a_setting() {
     let config = r##"{name: c, data: {x: "#!/bin/sh\nexit 0"}}"##;
     site.client().write("script.yaml", &format!("configs:\n  c: {config}\ndeployments:\n  script: {job}")).unwrap();
     site.ok(&format!("ring apply -n ci script.yaml {WAIT}"));
+    let nested =
+        format!("{{kind: job, image: 'myapp:v1.2.3', {RUNTIME}, volumes: ['data:/data', '/etc/hostname:/data/in/host:ro']");
+    site.client().write("nested.yaml", &format!("deployments:\n  nested: {nested}, command: ['true']}}")).unwrap();
+    site.expect(
+        &format!("ring apply -n ci nested.yaml {WAIT} && timeout 8m ring run --from ci/nested -- cat /data/in/host"),
+        0,
+        "\ns2\n",
+    );
     site.ok("for name in production ci data-jobs; do ring namespace prune $name; done");
     let is_clean = || site.host(0).ok("! pgrep -f '[c]loud-hypervisor|[v]irtiofsd|_[_]vm-'").map(Some);
     eventually(SERVER_TIME, "the end of all processes of guests", is_clean).unwrap();

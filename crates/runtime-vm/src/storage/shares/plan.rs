@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt, chown};
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use ring_runtime::StoredVolume;
 use ring_types::{MountSpec, Name, Permission, Specification, VolumeDriver, VolumeId, VolumeKind};
@@ -50,11 +50,37 @@ fn plan_share(
         create_volume_dir(&path, spec).map_err(|error| {
             format!("volume '{}' at '{}': cannot create {}: {error}", volume.source, volume.destination, path.display())
         })?;
+        // Such a folder is new, and no guest can have put a link into it.
+        if volume.source.is_empty() && volume.permission == Permission::ReadOnly && !path.is_symlink() {
+            create_mount_points(&path, volume, spec)
+                .map_err(|error| format!("volume at '{}': cannot create a mount point in it: {error}", volume.destination))?;
+        }
         // A kept anonymous volume is a link, which the sandbox of virtiofsd cannot follow.
         if path.is_symlink() { path.canonicalize().unwrap_or(path) } else { path }
     };
     let read_only = volume.permission == Permission::ReadOnly;
     Ok(PlannedShare { tag: format!("ring{number}"), source, destination: volume.destination.clone(), read_only })
+}
+
+/// A guest cannot create them in a read-only share.
+fn create_mount_points(dir: &Path, outer: &MountSpec, spec: &Specification) -> io::Result<()> {
+    for mount in &spec.volumes {
+        let Ok(inner) = Path::new(&mount.destination).strip_prefix(&outer.destination) else { continue };
+        let is_file = match mount.kind {
+            VolumeKind::Bind => Path::new(&mount.source).is_file(),
+            kind => kind != VolumeKind::Volume,
+        };
+        let mut path = dir.to_owned();
+        let mut names = inner.components().take_while(|part| matches!(part, Component::Normal(_))).peekable();
+        while let Some(name) = names.next() {
+            path.push(name);
+            if !path.exists() {
+                if is_file && names.peek().is_none() { fs::write(&path, "") } else { fs::create_dir(&path) }?;
+                fs::set_permissions(&path, Permissions::from_mode(0o755))?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Resolves symbolic links, so that a later change of a link has no effect.

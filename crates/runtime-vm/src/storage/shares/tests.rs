@@ -298,3 +298,19 @@ fn acls_are_requested_only_where_they_cannot_prevent_the_mount() {
     assert_eq!(options("1.10.0", true), "--xattr --posix-acl --killpriv-v2");
     assert_eq!(options("1.13.2", false), "--xattr --killpriv-v2");
 }
+
+#[test]
+fn an_empty_read_only_volume_gets_the_mount_points_below_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let spec = spec(vec![
+        volume(VolumeKind::Volume, "", "/data", Permission::ReadOnly),
+        volume(VolumeKind::Config, "settings", "/data/conf/key", Permission::ReadOnly),
+        volume(VolumeKind::Bind, "/etc", "/data/nested", Permission::ReadOnly),
+        volume(VolumeKind::Bind, "/etc", "/database", Permission::ReadOnly),
+    ]);
+    let places = ShareDirs { instance: dir.path(), sockets: dir.path() };
+    plan::plan(&SharesConfig::new(dir.path().join("named")), places, &spec, &BTreeMap::new()).unwrap();
+    let volume = dir.path().join("volumes/0");
+    assert!(volume.join("conf/key").is_file() && volume.join("nested").is_dir());
+    assert_eq!(fs::read_dir(volume).unwrap().count(), 2);
+}
