@@ -78,6 +78,8 @@ pub enum ToGuest {
         /// Milliseconds since 1970.
         at: u64,
     },
+    /// Writes the changed pages of mapped files to the host. An init that lacks [`Self::HostTime`] lacks this too.
+    Flush,
 }
 
 /// The shares that get the files which the image has at their destinations. All are whole and writable.

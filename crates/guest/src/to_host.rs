@@ -63,6 +63,8 @@ pub enum ToHost {
         /// Reason for users.
         message: String,
     },
+    /// Reply to [`crate::ToGuest::Flush`].
+    Flushed,
 }
 
 /// Version and state of the guest. Its encoding is the same in all protocol versions.

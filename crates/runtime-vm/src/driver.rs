@@ -33,6 +33,7 @@ use crate::lifecycle::start::Starter;
 use crate::lifecycle::stop;
 use crate::logs;
 use crate::machine::{MachineRequest, Machines};
+use crate::vmm::api::{VmState, VmmApiError};
 
 /// The micro-VM runtime of a host. Only one instance may use a data directory at a time.
 pub struct VmRuntime {
@@ -246,10 +247,14 @@ impl Runtime for VmRuntime {
     }
 
     async fn freeze(&self, instance: InstanceId) -> Result<(), RuntimeError> {
-        self.adopter.running(instance).await?;
+        let (running, api) = (self.adopter.running(instance).await?, self.resources.api(instance));
+        let failed = |error: VmmApiError| RuntimeError::other(error.to_string());
+        if api.state().await.map_err(failed)? != VmState::Paused {
+            exec_and_stats::flush(instance, &running).await?;
+        }
         let mark = self.instances.dir(instance).frozen();
         blocking(move || std::fs::write(mark, "")).await?;
-        self.resources.api(instance).pause().await.map_err(|error| RuntimeError::other(error.to_string()))
+        api.pause().await.map_err(failed)
     }
 
     async fn thaw_plan(&self, instance: InstanceId) -> Result<Option<ThawPlan>, RuntimeError> {

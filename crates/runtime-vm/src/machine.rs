@@ -53,6 +53,8 @@ pub(crate) enum MachineRequest {
     Exec(Exec, oneshot::Sender<Result<OpenedExec, RuntimeError>>),
     /// Request the resource usage of the guest.
     Measure(oneshot::Sender<GuestStats>),
+    /// Write the changed pages of the guest to the host. The sender is dropped if the connection ends first.
+    Flush(oneshot::Sender<()>),
     /// Kill the VM immediately.
     Kill,
 }
@@ -84,6 +86,8 @@ pub(crate) struct Machine {
     pending_signal: Option<ToGuest>,
     execs: ExecSessions,
     stats_requests: Vec<oneshot::Sender<GuestStats>>,
+    /// The guest answers in this order.
+    flush_requests: std::collections::VecDeque<oneshot::Sender<()>>,
     stage: channel::Sender<Stage>,
     requests: mpsc::Receiver<MachineRequest>,
 }
@@ -171,6 +175,7 @@ impl Machine {
             pending_signal: None,
             execs: ExecSessions::default(),
             stats_requests: Vec::new(),
+            flush_requests: Default::default(),
             stage,
             requests,
         };

@@ -142,6 +142,7 @@ fn to_guest() -> impl Strategy<Value = ToGuest> {
         any::<i32>().prop_map(|signal| ToGuest::Stop { signal }),
         Just(ToGuest::Kill),
         Just(ToGuest::Measure),
+        Just(ToGuest::Flush),
         (any::<u32>(), exec).prop_map(|(id, exec)| ToGuest::Exec { id, exec }),
         (any::<u32>(), bytes()).prop_map(|(id, bytes)| ToGuest::ExecInput { id, bytes }),
         any::<u32>().prop_map(|id| ToGuest::ExecClose { id }),

@@ -11,15 +11,23 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SI
 use signal_hook::iterator::Signals;
 
 use super::guest::Guest;
+use super::root::InitContext;
 
 /// Any user may bind each port and send pings, as with Docker.
 const NETWORK_SETTINGS: [(&str, &str); 2] = [("ip_unprivileged_port_start", "0"), ("ping_group_range", "0 2147483647")];
+
+/// By default, the host sees a write to a mapped file only after 30 seconds.
+const WRITEBACK_SETTINGS: [(&str, &str); 2] = [("dirty_expire_centisecs", "200"), ("dirty_writeback_centisecs", "100")];
 
 /// The own outputs of the init, while its descriptors 1 and 2 belong to the workload.
 static CONSOLE: Mutex<Option<[OwnedFd; 2]>> = Mutex::new(None);
 
 /// A small kernel or a read-only path only lacks the convenience.
-pub(super) fn lift_limits() {
+pub(super) fn lift_limits(world: &InitContext) {
+    // These belong to no namespace, so a test init would change its host.
+    for (name, value) in WRITEBACK_SETTINGS.iter().filter(|_| world.test.is_none()) {
+        let _ = fs::write(format!("/proc/sys/vm/{name}"), value);
+    }
     for (name, value) in NETWORK_SETTINGS {
         let _ = fs::write(format!("/proc/sys/net/ipv4/{name}"), value);
     }

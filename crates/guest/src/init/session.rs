@@ -114,6 +114,13 @@ fn handle_message(guest: &Arc<Guest>, session: u64, message: ToGuest) {
             }
         }
         ToGuest::HostTime { at } => guest.advance_clock(at),
+        ToGuest::Flush => {
+            // A test init shares its kernel with the host.
+            if guest.context.test.is_none() {
+                rustix::fs::sync();
+            }
+            guest.change(|inner| inner.session.outbox.push_back(ToHost::Flushed));
+        }
         ToGuest::Measure => guest.change(|inner| inner.session.stats_requested = true),
         ToGuest::Exec { id, exec } => exec::start(guest, session, id, exec),
         ToGuest::ExecInput { id, bytes } => guest.change(|inner| inner.session.execs.queue_input(id, bytes)),

@@ -22,7 +22,7 @@ pub(super) fn apply(world: &InitContext, start: &WorkloadSpec, volumes: &Volumes
     if world.isolated {
         image_volumes::apply(world, &volumes.of_image, &start.user).map_err(fail(StartStep::Mount))?;
         network::apply(start.network.as_ref()).map_err(fail(StartStep::Network))?;
-        super::as_container::lift_limits();
+        super::as_container::lift_limits(world);
         hosts_file::apply(start).map_err(fail(StartStep::Network))?;
         mounts::apply(world, start, &volumes.own).map_err(fail(StartStep::Mount))?;
         files::apply(&start.files).map_err(fail(StartStep::File))?;

@@ -1,4 +1,4 @@
-//! Runs commands in instances, and measures their resource usage.
+//! Requests to a running guest: commands, the resource usage, and the flush of its files.
 
 use std::fs;
 use std::time::Duration;
@@ -64,7 +64,7 @@ pub(crate) async fn stats(
     api: &VmmApi,
 ) -> Result<InstanceStats, RuntimeError> {
     let mut stats = match record.boot {
-        BootSource::Image(_) => from_guest(guest_stats(instance, &machine).await?),
+        BootSource::Image(_) => from_guest(ask(instance, &machine, MachineRequest::Measure).await?),
         BootSource::Disk(_) => blocking(move || Ok(from_vmm(vmm.process))).await?,
     };
     stats.at = ring_runtime::now();
@@ -80,17 +80,27 @@ pub(crate) async fn stats(
     Ok(stats)
 }
 
-async fn guest_stats(instance: InstanceId, handle: &MachineHandle) -> Result<GuestStats, RuntimeError> {
+/// Returns when the host has all writes to mapped files. The init of a disk image or of an earlier release cannot do this.
+pub(crate) async fn flush(instance: InstanceId, running: &RunningInstance) -> Result<(), RuntimeError> {
+    let is_possible = running.vmm.accepts_time && matches!(running.record.boot, BootSource::Image(_));
+    if is_possible { ask(instance, &running.machine, MachineRequest::Flush).await } else { Ok(()) }
+}
+
+async fn ask<T>(
+    instance: InstanceId,
+    handle: &MachineHandle,
+    request: fn(oneshot::Sender<T>) -> MachineRequest,
+) -> Result<T, RuntimeError> {
     let deadline = Instant::now() + GUEST_TIMEOUT;
     loop {
         let (reply, answer) = oneshot::channel();
-        handle.requests.send(MachineRequest::Measure(reply)).await.map_err(|_| not_running(instance))?;
+        handle.requests.send(request(reply)).await.map_err(|_| not_running(instance))?;
         match timeout(deadline.saturating_duration_since(Instant::now()), answer).await {
-            Ok(Ok(measured)) => return Ok(measured),
+            Ok(Ok(answer)) => return Ok(answer),
             // The guest is not connected, or the connection was interrupted.
             Ok(Err(_)) if handle.stage.borrow().is_over() => return Err(not_running(instance)),
-            Ok(Err(_)) => tokio::time::sleep(RETRY_INTERVAL).await,
-            Err(_) => {
+            Ok(Err(_)) if Instant::now() < deadline => tokio::time::sleep(RETRY_INTERVAL).await,
+            _ => {
                 let message = format!("no reply from the guest of instance {instance} for {} seconds", GUEST_TIMEOUT.as_secs());
                 return Err(RuntimeError::new(RuntimeErrorKind::Unavailable, message));
             }

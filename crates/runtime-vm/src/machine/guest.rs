@@ -20,6 +20,7 @@ impl Machine {
                 self.hello_received = false;
                 self.execs.connection_lost();
                 self.stats_requests.clear();
+                self.flush_requests.clear();
                 None
             }
             GuestEvent::Message(ToHost::Hello(hello)) => self.handle_hello(hello).await,
@@ -50,6 +51,7 @@ impl Machine {
                     let _ = reply.send(measured);
                 }
             }
+            ToHost::Flushed => _ = self.flush_requests.pop_front().map(|reply| reply.send(())),
             ToHost::Ended(end) => return Some(MachineEnd::Exited(end)),
             ToHost::Failed(failed) => return Some(start_failure(failed)),
             _ => self.disconnect("it sent an unexpected message"),

@@ -97,7 +97,11 @@ impl Machine {
                 self.stats_requests.push(reply);
                 link.send(&ToGuest::Measure);
             }
-            (MachineRequest::Measure(_) | MachineRequest::Send(_), None) => {}
+            (MachineRequest::Flush(reply), Some(link)) if self.hello_received => {
+                self.flush_requests.push_back(reply);
+                link.send(&ToGuest::Flush);
+            }
+            (MachineRequest::Measure(_) | MachineRequest::Send(_), None) | (MachineRequest::Flush(_), _) => {}
         }
         None
     }

@@ -36,6 +36,32 @@ async fn a_prepared_instance_starts_after_an_agent_restart() {
     next.stop(job.instance, Span::ZERO).await.unwrap();
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_freeze_waits_for_the_flush_also_after_a_lost_connection() {
+    let world = World::new(Boots::Nobody);
+    let (job, runtime) = (world.shell("true"), world.open().await);
+    runtime.prepare(&job).await.unwrap();
+    let boot = async {
+        let (mut guest, _) = SimulatedGuest::connect_and_greet(&world, job.instance, "a", WorkloadState::Waiting).await;
+        guest.receive_workload().await;
+        guest.report_started().await;
+        guest
+    };
+    let (started, mut first) = tokio::join!(runtime.start(job.instance), boot);
+    started.unwrap();
+    let answer = async {
+        assert_eq!(first.receive().await, Some(ring_guest::ToGuest::Flush));
+        drop(first);
+        let (mut second, _) = SimulatedGuest::connect_and_greet(&world, job.instance, "a", WorkloadState::Started).await;
+        assert_eq!(second.receive().await, Some(ring_guest::ToGuest::Flush));
+        second.send(&ToHost::Flushed).await;
+        second
+    };
+    let (frozen, _guest) = tokio::join!(runtime.freeze(job.instance), answer);
+    frozen.unwrap();
+    runtime.stop(job.instance, Span::ZERO).await.unwrap();
+}
+
 /// The VMM is running, but the guest has not connected. So nothing was executed, and the boot is repeated.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_interrupted_boot_is_repeated() {
