@@ -24,9 +24,12 @@ create() {
 }
 
 # A kernel rewrites its scheduler when its first guest starts and its last one ends. The other processor of QEMU 7.2 can then run
-# outdated code, and panic. So one empty guest always exists: 0xAE01 is KVM_CREATE_VM.
+# outdated code, and panic. So one empty guest always exists, also during a shutdown: 0xAE01 is KVM_CREATE_VM.
 hold_kvm() {
     cat >root/etc/systemd/system/hold-kvm.service <<'END'
+[Unit]
+DefaultDependencies=no
+SurviveFinalKillSignal=yes
 [Service]
 ExecStartPre=modprobe kvm-amd
 ExecStart=perl -e 'open(KVM, "+<", "/dev/kvm") && ioctl(KVM, 0xAE01, 0) or die; sleep'
