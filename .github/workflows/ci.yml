@@ -57,7 +57,9 @@ jobs:
       - if: inputs.all
         name: Install the programs of the stages with micro-VMs
         run: |
-          apt-get update && apt-get install -y --no-install-recommends qemu-system-x86 libcap-ng-dev libseccomp-dev clang
+          echo 'deb http://deb.debian.org/debian bookworm-backports main' >/etc/apt/sources.list.d/backports.list
+          apt-get update && apt-get install -y --no-install-recommends libcap-ng-dev libseccomp-dev clang
+          apt-get install -y --no-install-recommends -t bookworm-backports qemu-system-x86
           scripts/lib/install-tool virtiofsd
           curl -fsSL -o /usr/local/bin/cloud-hypervisor \
             https://github.com/cloud-hypervisor/cloud-hypervisor/releases/download/v53.0/cloud-hypervisor-static

@@ -15,26 +15,11 @@ create() {
     ln -s /dev/null root/etc/systemd/system/user@.service
     [ -n "$memory" ] || return 0
     ln -s /dev/null root/etc/systemd/system/apparmor.service
-    ! "$nested" || hold_kvm
     mke2fs -q -t ext4 -d root disk 20G >/dev/null
     rm -rf root
     cat /proc/sys/kernel/random/uuid >uuid
     ip tuntap add "tap-$name" mode tap
     ip link set "tap-$name" master br0 up
-}
-
-# A kernel rewrites its scheduler when its first guest starts and its last one ends. The other processor of QEMU 7.2 can then run
-# outdated code, and panic. So one empty guest always exists, also during a shutdown: 0xAE01 is KVM_CREATE_VM.
-hold_kvm() {
-    cat >root/etc/systemd/system/hold-kvm.service <<'END'
-[Unit]
-DefaultDependencies=no
-SurviveFinalKillSignal=yes
-[Service]
-ExecStartPre=modprobe kvm-amd
-ExecStart=perl -e 'open(KVM, "+<", "/dev/kvm") && ioctl(KVM, 0xAE01, 0) or die; sleep'
-END
-    ln -s ../hold-kvm.service root/etc/systemd/system/multi-user.target.wants/
 }
 
 run_machine() {

@@ -5,6 +5,7 @@ mod release;
 mod seed;
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use ring_testkit::lab::{Server, ServerKind, server_image};
 use ring_testkit::{Lab, cli, postgres, report};
@@ -25,8 +26,19 @@ fn program(name: &str, variable: &str) -> Option<PathBuf> {
     found.ok_or_else(|| ring_guard::skip(format!("{name} is missing; set {variable} to its path"))).ok()
 }
 
+/// QEMU 7.2 can run code that the other processor has just replaced. KVM does that when a guest ends, so the host would panic.
+fn require_current_qemu() -> Option<()> {
+    let output = Command::new("qemu-system-x86_64").arg("--version").output().map(|done| done.stdout).unwrap_or_default();
+    let major = String::from_utf8_lossy(&output).split([' ', '.']).find_map(|word| word.parse::<u32>().ok());
+    (major >= Some(10))
+        .then_some(())
+        .ok_or_else(|| ring_guard::skip("QEMU 10 is missing; Debian 12 has it in its backports"))
+        .ok()
+}
+
 impl Site {
     fn start(name: &str, hosts: u8) -> Option<Self> {
+        require_current_qemu()?;
         let (vmm, virtiofsd) =
             (program("cloud-hypervisor", "RING_TEST_CLOUD_HYPERVISOR")?, program("virtiofsd", "RING_TEST_VIRTIOFSD")?);
         // One job of the seed page asks for 4 GiB.
