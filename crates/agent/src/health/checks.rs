@@ -7,9 +7,9 @@
 //! - Any other check is *unproven* unless its last probe has passed. That ends when it has passed for `min_healthy_time`.
 //! - The port of a route is unproven in the same way, and never fails. With a readiness check, one connection is enough.
 //! - An image without a check is ready at once, but unproven for [`WINDOW`] unless the instance has another check.
-//! - Until it first passes, a check gets *early* probes between its intervals. Their failures do not count. Of readiness checks,
-//!   only command lists and the checks of images get them.
-//! - A check with the [timing of Compose](CheckSpec::has_compose_timing) gets none, and its first success ends its `start_period`.
+//! - Until it first passes, a check gets *early* probes between its intervals. Their failures do not count.
+//! - A readiness check with a script, or with the [timing of Compose](CheckSpec::has_compose_timing), gets them only after the
+//!   ports of all routes have accepted a connection. With the timing of Compose, the first success ends the `start_period`.
 //! - After a restart of the agent, each check keeps its last reported result until new probes change it.
 
 use ring_runtime::ImageCheck;
@@ -22,7 +22,7 @@ pub(crate) type Age = Span;
 pub(crate) const MIN_INTERVAL: Span = Span(100);
 /// Longest delay of the first probe.
 const MAX_FIRST_DELAY: Span = Span::seconds(1);
-/// Shortest time between early probes.
+/// Shortest time between early probes. Connections that decide about readiness are cheap, so they have [`MIN_INTERVAL`].
 const EARLY_INTERVAL: Span = Span::seconds(1);
 /// The time between early probes grows to this fraction of the age, so that a broken instance causes little load.
 const EARLY_DIVISOR: u64 = 8;
@@ -46,6 +46,8 @@ pub(crate) struct CheckResult {
 #[derive(Debug)]
 pub(crate) struct Checks {
     checks: Vec<Check>,
+    /// Open ports of routes show that the program has started, and no proxy waits for the verdict of the engine.
+    follows_routes: bool,
 }
 
 #[derive(Debug)]
@@ -61,6 +63,8 @@ struct Check {
     /// Message of the failure that reached the threshold. Later messages do not replace it, because only changes are reported.
     failing: Option<String>,
     early: Option<EarlyProbes>,
+    /// The time of the success that has ended the early probes.
+    passed_early: Option<Age>,
     /// No further probe is needed as evidence for an update.
     proven: bool,
     /// The first error since [`EXPLAIN_FROM`].
@@ -75,8 +79,17 @@ struct Check {
 struct EarlyProbes {
     /// The time of the next regular probe. Earlier failures do not count.
     counts_from: Age,
-    /// The last probe has passed. A second one must confirm it, because the images of databases run a temporary server first.
+    shortest_pause: Span,
+    /// A second success must confirm the first one, because the images of databases run a temporary server first. It accepts no
+    /// connections from outside.
+    needs_two: bool,
     has_passed: bool,
+}
+
+impl EarlyProbes {
+    const fn new(counts_from: Age, shortest_pause: Span) -> Self {
+        Self { counts_from, shortest_pause, needs_two: false, has_passed: false }
+    }
 }
 
 impl Checks {
@@ -92,6 +105,7 @@ impl Checks {
                 ready: !spec.readiness || held.is_some_and(|held| held.ready),
                 failing: failing.map(|known| known.message.clone()),
                 early: None,
+                passed_early: None,
                 proven: spec.readiness || held.is_some_and(|held| held.unproven.is_none()),
                 first_error: None,
                 of_route: false,
@@ -100,7 +114,7 @@ impl Checks {
             check.begin(now);
             check
         };
-        Self { checks: specs.iter().enumerate().map(check).collect() }
+        Self { checks: specs.iter().enumerate().map(check).collect(), follows_routes: false }
     }
 
     /// Adds the ports of routes. Their places follow those of the specification.
@@ -118,8 +132,32 @@ impl Checks {
             start_interval: None,
         };
         let added = Self::new(&ports.iter().map(check).collect::<Vec<_>>(), now, held).checks.into_iter();
-        self.checks.extend(added.filter(|check| !check.proven).map(|check| Check { of_route: true, ..check }));
+        let early = Some(EarlyProbes::new(now, MIN_INTERVAL));
+        self.checks.extend(added.filter(|check| !check.proven).map(|check| Check { of_route: true, early, ..check }));
         self
+    }
+
+    /// Lets open ports of the routes start the probes of readiness checks.
+    pub(crate) fn following_routes(self, follows_routes: bool) -> Self {
+        Self { follows_routes, ..self }
+    }
+
+    /// Whether the agent should run an early probe itself, although the engine runs this check.
+    pub(crate) fn is_early(&self, place: usize) -> bool {
+        self.checks[place].early.is_some()
+    }
+
+    fn start_early_probes(&mut self, now: Age) {
+        let mut routes = self.checks.iter().filter(|check| check.of_route).peekable();
+        if !self.follows_routes || routes.peek().is_none() || routes.any(|route| route.healthy_since.is_none()) {
+            return;
+        }
+        let is_command = |check: &Check| matches!(check.spec.kind, Probe::Command { .. } | Probe::Exec { .. });
+        for check in self.checks.iter_mut().filter(|check| !check.ready && check.healthy_since.is_none() && is_command(check)) {
+            let regular = check.early.map(|early| early.counts_from).or(check.next).unwrap_or(now);
+            check.early = Some(EarlyProbes::new(regular, EARLY_INTERVAL));
+            check.next = check.next.map(|next| next.min(now));
+        }
     }
 
     /// The current settings of a check that [`Self::due`] has returned.
@@ -134,6 +172,12 @@ impl Checks {
         if let Some(spec) = image.and_then(|image| image.complete(&check.spec)) {
             (check.spec, check.next) = (spec, Some(now));
             check.begin(now);
+            // This is a real readiness check, so one connection is enough for a route.
+            let is_gate = check.spec.readiness;
+            for route in self.checks.iter_mut().filter(|other| other.of_route && is_gate) {
+                (route.spec.min_healthy_time, route.proven) = (Span::ZERO, route.proven || route.healthy_since.is_some());
+            }
+            self.start_early_probes(now);
         } else {
             (check.ready, check.proven, check.failing) = (true, true, None);
             // Without `readiness`, the leader waits for `min_healthy_time`.
@@ -169,8 +213,11 @@ impl Checks {
         if !seen.healthy {
             return check.record_failure(started_at, &seen.message);
         }
-        let is_first = check.healthy_since.is_none();
+        let (is_first, of_route) = (check.healthy_since.is_none(), check.of_route);
         check.record_success(now);
+        if is_first && of_route {
+            self.start_early_probes(now);
+        }
         // The program has started, so its routes need not wait for their next turn.
         for route in self.checks.iter_mut().filter(|other| other.of_route && is_first) {
             route.next = route.next.map(|next| next.min(now));
@@ -179,7 +226,9 @@ impl Checks {
 
     /// Marks a check as failing, because the runtime that probes it reports so.
     pub(crate) fn mark_failing(&mut self, place: usize, message: &str) {
-        let Some(check) = self.checks.get_mut(place) else { return };
+        // Until its next probe, the runtime does not know of an early success.
+        let is_current = |check: &&mut Check| check.passed_early.is_none() || check.failures.0 > 0;
+        let Some(check) = self.checks.get_mut(place).filter(is_current) else { return };
         check.failures = (check.failures.0.max(check.spec.threshold), check.failures.1.max(check.spec.threshold));
         check.update_status(message);
     }
@@ -217,14 +266,17 @@ impl Check {
             self.next = self.next.max(Some(self.delay(Span::ZERO)));
             return;
         }
-        let early = if self.spec.readiness {
-            let applies = !self.ready && matches!(self.spec.kind, Probe::Exec { .. });
-            applies.then_some(EarlyProbes { counts_from: Span(now.0 + self.spec.interval.0), has_passed: false })
-        } else {
-            // Its first probe is a regular one, so the early ones do not delay a failure.
-            (!self.proven).then_some(EarlyProbes { counts_from: now, has_passed: false })
+        // The first probe of a connection, or of a check without readiness, is a regular one. So early ones delay no failure.
+        let early = match self.spec.kind {
+            _ if !self.spec.readiness => (!self.proven).then_some(EarlyProbes::new(now, EARLY_INTERVAL)),
+            _ if self.ready => None,
+            Probe::Tcp { .. } | Probe::Http { .. } => Some(EarlyProbes::new(now, MIN_INTERVAL)),
+            Probe::Exec { .. } => {
+                Some(EarlyProbes { needs_two: true, ..EarlyProbes::new(Span(now.0 + self.spec.interval.0), EARLY_INTERVAL) })
+            }
+            Probe::Command { .. } | Probe::Image => None,
         };
-        self.early = early.filter(|_| self.spec.interval > EARLY_INTERVAL);
+        self.early = early.filter(|early| self.spec.interval > early.shortest_pause);
     }
 
     /// Says why this check is no evidence for a working instance yet. The text is empty during a normal start.
@@ -239,12 +291,12 @@ impl Check {
 
     /// Time from the start of a probe to the next one.
     fn delay(&self, started_at: Age) -> Span {
-        if self.spec.has_compose_timing() && self.spec.kind != Probe::Image && started_at < self.spec.start_period {
-            return self.spec.interval_at_start().max(MIN_INTERVAL);
-        }
-        let Some(early) = self.early else { return interval(&self.spec) };
+        let is_starting = self.spec.has_compose_timing() && self.spec.kind != Probe::Image && started_at < self.spec.start_period;
+        let regular = if is_starting { self.spec.interval_at_start().max(MIN_INTERVAL) } else { interval(&self.spec) };
+        let Some(early) = self.early else { return regular };
         let grown = if early.has_passed { 0 } else { started_at.0 / EARLY_DIVISOR };
-        Span(grown.min(early.counts_from.0.saturating_sub(started_at.0))).max(EARLY_INTERVAL)
+        let until_regular = early.counts_from.0.checked_sub(started_at.0).unwrap_or(regular.0);
+        Span(grown.min(until_regular)).max(early.shortest_pause).min(regular)
     }
 
     fn record_success(&mut self, now: Age) {
@@ -254,9 +306,11 @@ impl Check {
             self.spec.start_period = Span::ZERO;
         }
         match &mut self.early {
-            Some(early) if !early.has_passed && self.spec.readiness => early.has_passed = true,
+            Some(early) if early.needs_two && !early.has_passed => early.has_passed = true,
             _ => {
-                self.early = None;
+                if self.early.take().is_some() {
+                    self.passed_early = Some(now);
+                }
                 let since = *self.healthy_since.get_or_insert(now);
                 self.proven |= now.0.saturating_sub(since.0) >= self.spec.min_healthy_time.0;
             }
@@ -264,6 +318,10 @@ impl Check {
     }
 
     fn record_failure(&mut self, started_at: Age, message: &str) {
+        // A probe of the engine has run beside the early one.
+        if self.passed_early.is_some_and(|passed| started_at < passed) {
+            return;
+        }
         if started_at >= EXPLAIN_FROM {
             self.first_error.get_or_insert_with(|| message.to_owned());
         }

@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use ring_runtime::{ImageCheck, now};
 use ring_state::routed_ports;
-use ring_types::{CheckSpec, Health, Probe, Span, Timestamp};
+use ring_types::{CheckSpec, Health, Probe, Span, Specification, Timestamp};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -72,7 +72,8 @@ struct CheckRun {
 
 enum CheckRunResult {
     Probed(Span, ProbeOutcome),
-    Native(NativeResults),
+    /// With an early probe of the agent and its duration.
+    Native(NativeResults, Option<(Span, ProbeOutcome)>),
     Image(Option<ImageCheck>),
     Frozen,
 }
@@ -83,8 +84,9 @@ impl ProbeLoop {
         let specs = &self.subject.spec.health_checks;
         let clock = AgeClock::of(&self.subject);
         let checks = Checks::new(specs, clock.age(), published.as_ref());
-        let mut checks = checks.with_routes(&routed_ports(&self.subject.spec), clock.age(), published.as_ref());
-        let (mut last_probe_at, mut quiet) = (None, Instant::now());
+        let checks = checks.with_routes(&routed_ports(&self.subject.spec), clock.age(), published.as_ref());
+        let mut checks = checks.following_routes(has_only_own_routes(&self.subject.spec));
+        let (mut last_probe_at, mut quiet) = (None, Quiet { until: Instant::now(), was_proven: false });
         let mut runs: FuturesUnordered<BoxFuture<'_, CheckRun>> = FuturesUnordered::new();
         let native = self.subject.spec.native_check().map(|(place, _)| place);
         if published.is_none() {
@@ -93,7 +95,7 @@ impl ProbeLoop {
         }
         loop {
             for place in checks.due(clock.age()) {
-                runs.push(self.run_check(place, checks.spec(place), last_probe_at).boxed());
+                runs.push(self.run_check(place, checks.spec(place), last_probe_at, checks.is_early(place)).boxed());
             }
             let later = self.publish_change(checks.health(clock.age()), published, &mut quiet);
             let wake = checks.next_wakeup().map(|age| clock.at(age)).into_iter().chain(later).min();
@@ -109,7 +111,7 @@ impl ProbeLoop {
         }
     }
 
-    async fn run_check(&self, place: usize, check: CheckSpec, last_probe_at: Option<Timestamp>) -> CheckRun {
+    async fn run_check(&self, place: usize, check: CheckSpec, last_probe_at: Option<Timestamp>, is_early: bool) -> CheckRun {
         let (started_at, from) = (now(), Instant::now());
         if self.mailbox.freeze.is_frozen() {
             return CheckRun { place, started_at, found: CheckRunResult::Frozen };
@@ -122,8 +124,16 @@ impl ProbeLoop {
             return CheckRun { place, started_at, found };
         }
         if self.subject.spec.native_check().is_some_and(|(native, _)| native == place)
-            && let Some(native) = self.native(&check, last_probe_at).await
+            && let Some(mut native) = self.native(&check, last_probe_at).await
         {
+            if let CheckRunResult::Native(results, own) = &mut native
+                && is_early
+                && results.probes.is_empty()
+                && results.unhealthy.is_none()
+            {
+                let found = probe(&self.subject, &check).await;
+                *own = Some((from.elapsed().into(), found));
+            }
             return CheckRun { place, started_at, found: native };
         }
         let found = probe(&self.subject, &check).await;
@@ -134,7 +144,7 @@ impl ProbeLoop {
     /// Results from the runtime. None when the runtime does not check this instance.
     async fn native(&self, check: &CheckSpec, last_probe_at: Option<Timestamp>) -> Option<CheckRunResult> {
         match timeout(check.timeout.duration(), NativeResults::fetch(&self.subject, last_probe_at)).await {
-            Ok(Ok(native)) => native.map(CheckRunResult::Native),
+            Ok(Ok(native)) => native.map(|results| CheckRunResult::Native(results, None)),
             Ok(Err(error)) => Some(CheckRunResult::Probed(Span::ZERO, ProbeOutcome::runtime_error(error))),
             Err(_) => Some(CheckRunResult::Probed(check.timeout, ProbeOutcome::runtime_timeout(&self.subject, check.timeout))),
         }
@@ -157,11 +167,16 @@ impl ProbeLoop {
                 self.record(place, started_at, took, &found);
                 checks.finish_probe(place, start_age, age);
             }
-            CheckRunResult::Native(native) => {
+            CheckRunResult::Native(native, own) => {
                 for (at, until, found) in native.probes.into_iter().filter(|(at, _, found)| !is_excused(*at, found)) {
                     checks.record_probe(place, (self.subject.age(at), self.subject.age(until)), &found.result);
                     self.record(place, at, until.since(at), &found);
                     last_probe_at = last_probe_at.max(Some(at));
+                }
+                // Only the failures of the engine count, so that its verdict and that of the agent agree.
+                if let Some((took, found)) = own.filter(|(_, found)| found.result.healthy) {
+                    checks.record_probe(place, (age, age), &found.result);
+                    self.record(place, started_at, took, &found);
                 }
                 // The verdict of the runtime includes excused probes, so only the own count applies after a freeze.
                 if let Some(message) = native.unhealthy.filter(|_| !self.mailbox.freeze.was_ever_frozen()) {
@@ -183,21 +198,34 @@ impl ProbeLoop {
     }
 
     /// Sends a change to the mailbox. Within the quiet time it sends nothing and returns the end of that time.
-    fn publish_change(&self, health: Health, published: &mut Option<Health>, quiet: &mut Instant) -> Option<Instant> {
+    fn publish_change(&self, health: Health, published: &mut Option<Health>, quiet: &mut Quiet) -> Option<Instant> {
         if published.as_ref() == Some(&health) {
             return None;
         }
         let now = Instant::now();
-        if *quiet > now {
-            return Some(*quiet);
+        // An update waits for the first complete evidence.
+        let is_first_proof = !quiet.was_proven && health.ready && health.unproven.is_none();
+        if quiet.until > now && !is_first_proof {
+            return Some(quiet.until);
         }
-        *quiet = now + REPORT_INTERVAL;
+        *quiet = Quiet { until: now + REPORT_INTERVAL, was_proven: quiet.was_proven || is_first_proof };
         let failing: Vec<_> = health.failing.iter().map(|failing| failing.message.as_str()).collect();
         tracing::info!(instance = short_id(self.subject.instance), ready = health.ready, ?failing, "health changed");
         self.mailbox.put(|update| update.health = Some(health.clone()));
         *published = Some(health);
         None
     }
+}
+
+/// The time after a reported change.
+struct Quiet {
+    until: Instant,
+    was_proven: bool,
+}
+
+/// Traefik reads the health from the engine. It would have no container if the old one stopped before the engine's first probe.
+fn has_only_own_routes(spec: &Specification) -> bool {
+    !spec.routes.is_empty() && !spec.labels.keys().any(|label| label.starts_with("traefik."))
 }
 
 /// Ages of the instance, by a clock that only moves forward.

@@ -20,6 +20,10 @@ fn spec(readiness: bool) -> CheckSpec {
     }
 }
 
+fn without_early_probes() -> CheckSpec {
+    CheckSpec { kind: Probe::Command { command: "true".into() }, ..spec(true) }
+}
+
 fn held(ready: bool, failing: &[u32]) -> Health {
     let failing = failing.iter().map(|check| FailingCheck { check: *check, message: "before".into() });
     Health { ready, failing: failing.collect(), unproven: None }
@@ -186,7 +190,7 @@ proptest! {
             threshold,
             start_period: Span(start_period),
             min_healthy_time: Span(min_healthy_time),
-            ..spec(true)
+            ..without_early_probes()
         };
         let mut checks = Checks::new(&[spec], Span::ZERO, None);
         let (mut at, mut past, mut was_ready) = (0, Vec::new(), false);
@@ -213,7 +217,7 @@ proptest! {
     /// A check runs at most one probe at a time. Two regular probes start at least one interval apart.
     #[test]
     fn probes_of_a_check_never_overlap(interval in 1..5_000_u64, took in prop::collection::vec(0..9_000_u64, 1..40)) {
-        let mut checks = Checks::new(&[CheckSpec { interval: Span(interval), ..spec(true) }], Span::ZERO, None);
+        let mut checks = Checks::new(&[CheckSpec { interval: Span(interval), ..without_early_probes() }], Span::ZERO, None);
         let mut last: Option<(u64, u64)> = None;
         for took in took {
             let begun = checks.next_wakeup().expect("no probe is running");
@@ -307,6 +311,29 @@ fn the_port_of_a_route_needs_one_connection_and_never_fails() {
     checks.record_probe(1, (now, now), &seen(true));
     checks.finish_probe(1, now, now);
     assert_eq!((checks.health(now), checks.next_wakeup()), (held(true, &[]), None));
+}
+
+#[test]
+fn a_readiness_check_of_a_port_finds_a_started_program_before_its_interval() {
+    let check = CheckSpec { interval: Span::seconds(10), min_healthy_time: Span::ZERO, ..spec(true) };
+    let (at, ready) = first_verdict(&mut Checks::new(std::slice::from_ref(&check), Span::ZERO, None), |at| at >= 1_500);
+    assert!(ready && (1_500..1_700).contains(&at), "{at}");
+    let (at, ready) = first_verdict(&mut Checks::new(&[check], Span::ZERO, None), |_| false);
+    assert!(!ready && at >= 20_000, "early probes have hastened the failure: {at}");
+}
+
+#[test]
+fn an_open_route_starts_the_probe_of_a_compose_check() {
+    let (kind, interval) = (Probe::Command { command: "true".into() }, Span::seconds(30));
+    let check = CheckSpec { kind, interval, on_failure: CheckAction::Alert, min_healthy_time: Span::ZERO, ..spec(true) };
+    for (follows_routes, expected) in [(true, vec![0]), (false, vec![])] {
+        let checks = Checks::new(std::slice::from_ref(&check), Span::ZERO, None).with_routes(&[80], Span::ZERO, None);
+        let (mut checks, now) = (checks.following_routes(follows_routes), Span::seconds(2));
+        assert_eq!(checks.due(now), [1]);
+        checks.record_probe(1, (now, now), &seen(true));
+        assert!(!checks.health(now).ready, "an open port is no evidence for the check");
+        assert_eq!(checks.due(now), expected);
+    }
 }
 
 #[test]
