@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use ring_daemon::{Connection, Directory, Feed};
 use ring_runtime::Ingress;
+use ring_types::InstanceId;
 use ring_types::ingress::{IngressStatus, IngressUpdate, IngressView, TrafficReport};
 use rustix::process::Signal;
 use tokio::sync::watch;
@@ -19,6 +20,8 @@ use crate::settings::IngressConfig;
 use crate::{launch, lock};
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+/// First and longest pause between two questions about stopping instances. Most requests end within milliseconds.
+const USE_PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(50));
 const RESTART: Duration = Duration::from_secs(1);
 const UPGRADE_RETRY: Duration = Duration::from_secs(10);
 
@@ -140,6 +143,18 @@ impl Shared {
         connection.receive().await
     }
 
+    async fn wait_unused(&self, instances: &[InstanceId]) -> io::Result<()> {
+        let ((mut connection, _), mut pause) = (self.connect().await?, USE_PAUSES.0);
+        loop {
+            connection.send(&Request::Uses(instances.to_vec())).await?;
+            if !connection.receive::<bool>().await? {
+                return Ok(());
+            }
+            sleep(pause).await;
+            pause = (pause * 2).min(USE_PAUSES.1);
+        }
+    }
+
     /// A draining process accepts no connections, so its report would hide that the node does not serve.
     async fn traffic(&self) -> io::Result<Option<TrafficReport>> {
         let (mut connection, hello) = self.connect().await?;
@@ -204,6 +219,13 @@ impl Ingress for IngressClient {
             }
             Err(error) => Err(failure.unwrap_or_else(|| self.shared.no_answer(&error))),
         }
+    }
+
+    async fn wait_unused(&self, instances: &[InstanceId]) -> Result<(), String> {
+        if *self.role.borrow() == Some(false) {
+            return Ok(());
+        }
+        self.shared.wait_unused(instances).await.map_err(|error| self.shared.no_answer(&error))
     }
 
     fn access_logs(&self) -> Vec<std::path::PathBuf> {

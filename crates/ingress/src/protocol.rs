@@ -33,4 +33,6 @@ pub(crate) enum Request {
     Drain,
     /// The answer is a `TrafficReport`. A process of an older release closes the connection.
     Traffic,
+    /// The answer is true if a route or a request uses one of the instances. A process of an older release closes the connection.
+    Uses(Vec<ring_types::InstanceId>),
 }

@@ -166,6 +166,11 @@ impl ClusterNetwork for NetworkClient {
         })
     }
 
+    async fn wait_unused(&self, addresses: &[Ipv4Addr]) -> Result<(), String> {
+        let reply = self.shared.exchange(&Request::WaitUnused(addresses.to_vec())).await;
+        reply.map_err(|error| no_answer(&self.shared.config.dir, error))?
+    }
+
     async fn status(&self, test: bool) -> Result<TunnelStatus, String> {
         self.shared.call(Request::Status { test }, STATUS_TIMEOUT, None).await
     }

@@ -43,7 +43,7 @@ pub(crate) struct DataPlane {
     tunnel: Tunnel,
     index: u32,
     address: Ipv4Addr,
-    dns: Option<DnsServer>,
+    pub(crate) dns: Option<DnsServer>,
     /// None before the packet filter is in effect.
     pub(crate) stand_in: Option<io::Result<StandIn>>,
     /// The packet filter has been applied at least once.

@@ -3,6 +3,7 @@
 mod answer;
 mod forward;
 pub(crate) mod frame;
+mod given;
 mod host;
 mod quota;
 mod search;
@@ -14,7 +15,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ring_types::network::NetworkView;
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
@@ -25,6 +26,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use answer::Decision;
 use forward::Forwarder;
+pub(crate) use given::GivenAddresses;
 pub(crate) use host::{host_resolver, upstream_servers};
 use quota::Quota;
 use zone::Zone;
@@ -56,6 +58,7 @@ pub(crate) enum Transport {
 /// A running name server. It stops when it is dropped.
 pub(crate) struct DnsServer {
     zone: watch::Sender<Zone>,
+    pub(crate) given: Arc<GivenAddresses>,
     _task: AbortOnDropHandle<()>,
 }
 
@@ -76,12 +79,15 @@ impl DnsServer {
                 tokio::join!(serve_udp(Arc::new(udp), &handler), serve_tcp(tcp, &handler));
             }
         });
-        Ok(Self { zone: sender, _task: AbortOnDropHandle::new(task) })
+        Ok(Self { zone: sender, given: Arc::default(), _task: AbortOnDropHandle::new(task) })
     }
 
     /// Replaces all names. The next answer uses the new view.
     pub(crate) fn update(&self, view: &NetworkView) {
-        self.zone.send_replace(Zone::new(view));
+        self.given.forget_expired(Instant::now());
+        let mut zone = Zone::new(view);
+        zone.given = Arc::clone(&self.given);
+        self.zone.send_replace(zone);
     }
 }
 

@@ -17,6 +17,7 @@ mod tests;
 
 use std::io;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use ring_host_network::forwarding::{Forwarding, User};
 use ring_host_network::nft;
@@ -24,12 +25,16 @@ use ring_types::NodeId;
 use ring_types::network::{LocalNetwork, NetworkView};
 
 pub(crate) use cgroups::{process_cgroup, supports_processes};
+pub(crate) use conntrack::has_connections;
 pub(crate) use counters::{CheckCounts, lost_checks};
 use host_state::HostState;
 pub(crate) use overlap::find_overlap;
 use rules::Backends;
 pub(crate) use rules::process_subnets;
 use table::Table;
+
+/// Further endpoints of a working virtual IP wait for this time after a change of the table, so that they share one run of `nft`.
+const BATCH_TIME: Duration = Duration::from_secs(1);
 
 /// Checks that this process can change the packet filter. The error contains the next step.
 pub(crate) fn check_requirements() -> Result<(), String> {
@@ -51,6 +56,9 @@ pub(crate) struct Filter {
     backends: Option<Backends>,
     /// Whether the kernel accepts [`rules::HALF_CLOSED`]. None before the first table.
     has_timeouts: Option<bool>,
+    changed_at: Instant,
+    /// The table lacks endpoints that wait for the end of [`BATCH_TIME`].
+    is_behind: bool,
     removed: bool,
 }
 
@@ -64,6 +72,8 @@ impl Filter {
             host: None,
             backends: None,
             has_timeouts: None,
+            changed_at: Instant::now(),
+            is_behind: false,
             removed: false,
         }
     }
@@ -73,8 +83,14 @@ impl Filter {
         self.table.is_some()
     }
 
+    /// Whether the last view has to be applied again.
+    pub(crate) const fn is_behind(&self) -> bool {
+        self.is_behind
+    }
+
     /// Applies a view. Starts no program if nothing changed.
     pub(crate) async fn apply(&mut self, view: &NetworkView) -> io::Result<()> {
+        self.is_behind = false;
         let Some(local) = view.local else { return self.remove().await };
         self.removed = false;
         let backends = rules::backends(view);
@@ -122,6 +138,14 @@ impl Filter {
         if self.table.as_ref() == Some(&table) {
             return Ok(());
         }
+        let is_kept = self.backends.as_ref().is_some_and(|old| rules::keeps_endpoints(old, backends));
+        if is_kept
+            && self.changed_at.elapsed() < BATCH_TIME
+            && self.table.as_ref().is_some_and(|old| rules::differ_in_choices(old, &table))
+        {
+            self.is_behind = true;
+            return Ok(());
+        }
         let updated = match self.table.take().and_then(|old| table.changes_since(&old)) {
             Some(script) => {
                 nft::apply(&script).await.inspect_err(|error| tracing::warn!(%error, "replacing the nft table")).is_ok()
@@ -131,7 +155,7 @@ impl Filter {
         if !updated {
             nft::apply(&table.replacement()).await?;
         }
-        self.table = Some(table);
+        (self.table, self.changed_at) = (Some(table), Instant::now());
         cgroups::remove_unused(self.node, &cgroups);
         Ok(())
     }
@@ -155,9 +179,7 @@ impl Filter {
 
     /// A failure must not block the start of instances. The next call tries again.
     async fn update_flows(&mut self, local: LocalNetwork, backends: Backends) {
-        let is_kept =
-            |old: Backends| old.iter().all(|(address, old)| backends.get(address).is_some_and(|new| old.is_subset(new)));
-        if !self.backends.take().is_some_and(is_kept)
+        if !self.backends.take().is_some_and(|old| rules::keeps_endpoints(&old, &backends))
             && let Err(error) = conntrack::delete_stale(local.plan.service_range(), backends.clone()).await
         {
             tracing::warn!(%error, "cannot delete the UDP flows of removed endpoints");

@@ -26,6 +26,7 @@ pub(crate) enum Request {
     Attach { instance: InstanceId, address: Ipv4Addr },
     Status { test: bool },
     Check(CheckTargets),
+    WaitUnused(Vec<Ipv4Addr>),
 }
 
 /// The answer to [`Request::Attach`].

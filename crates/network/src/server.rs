@@ -6,18 +6,22 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ring_types::network::{NetworkUpdate, NetworkView, NodeNetwork, TunnelStatus, subnet_of};
-use ring_types::{InstanceId, RuntimeKind};
+use ring_types::{InstanceId, RuntimeKind, UpdatePolicy};
 use tokio::net::UnixListener;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep, sleep_until, timeout};
 
 use crate::check::{Checker, Findings, Source};
+use crate::dns::GivenAddresses;
+use crate::filter::has_connections;
 use crate::probes::Probes;
 use crate::protocol::{Attached, Connection, Request};
 use crate::settings::Identity;
 
 /// The client repeats its request after this time.
 const ATTACH_WAIT: Duration = Duration::from_secs(1);
+/// First pause between two searches for open connections. It doubles, because each search reads all connections of the host.
+const CONNECTION_PAUSE: Duration = Duration::from_millis(20);
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// A request for the main loop.
@@ -34,6 +38,7 @@ pub(crate) struct Published {
     pub(crate) description: NodeNetwork,
     /// The view that is in effect. None after an error.
     pub(crate) applied: Option<Arc<NetworkView>>,
+    pub(crate) given: Option<Arc<GivenAddresses>>,
     pub(crate) probes: Option<Arc<Probes>>,
     pub(crate) stand_in: Option<Source>,
 }
@@ -44,6 +49,12 @@ impl Published {
         view.endpoints.get(&address).filter(|endpoint| endpoint.instance == instance)?;
         let is_process = view.subnets.get(&subnet_of(address))?.runtime == RuntimeKind::Process;
         Some(Attached { local: view.local?, mtu: self.description.tunnel.as_ref()?.mtu, is_process })
+    }
+
+    /// Whether a view is in effect in which no service leads to the addresses.
+    fn has_removed(&self, addresses: &[Ipv4Addr]) -> bool {
+        let is_listed = |view: &NetworkView, address| view.endpoints.get(address).is_some_and(|one| one.ready || one.wanted);
+        self.applied.as_ref().is_some_and(|view| !addresses.iter().any(|address| is_listed(view, address)))
     }
 }
 
@@ -79,6 +90,10 @@ impl Server {
                     connection.send(&Ok::<_, String>(description)).await?;
                 }
                 Request::Attach { instance, address } => connection.send(&self.attach(instance, address).await).await?,
+                Request::WaitUnused(addresses) => {
+                    let unused = timeout(UpdatePolicy::STOP_DELAY.duration(), self.wait_unused(&addresses)).await;
+                    connection.send(&unused.unwrap_or_else(|late| Err(late.into())).map_err(|error| error.to_string())).await?;
+                }
                 Request::Check(targets) => connection.send(&Ok::<_, String>(self.checker.check(&targets).await)).await?,
                 Request::Status { test } => connection.send(&Ok::<_, String>(self.status(test).await?)).await?,
             }
@@ -94,6 +109,21 @@ impl Server {
         let state = self.published.borrow();
         let missing = "the node has not received the address: check `ring network status`";
         state.attached(instance, address).ok_or_else(|| state.description.problem.as_deref().unwrap_or(missing).to_owned())
+    }
+
+    async fn wait_unused(&mut self, addresses: &[Ipv4Addr]) -> io::Result<()> {
+        let given = self.published.wait_for(|state| state.has_removed(addresses)).await.map_err(io::Error::other)?.given.clone();
+        let given = given.ok_or(io::ErrorKind::NotConnected)?;
+        // The name of a member still has the address, so another answer can follow.
+        while let Some(end) = Some(given.valid_until(addresses)).filter(|end| *end > Instant::now()) {
+            sleep_until(end.into()).await;
+        }
+        let mut pause = CONNECTION_PAUSE;
+        while has_connections(addresses.to_vec()).await? {
+            sleep(pause).await;
+            pause *= 2;
+        }
+        Ok(())
     }
 
     async fn status(&self, test: bool) -> io::Result<TunnelStatus> {

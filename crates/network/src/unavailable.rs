@@ -13,6 +13,10 @@ pub struct Unavailable(pub String);
 
 #[async_trait]
 impl ClusterNetwork for Unavailable {
+    async fn wait_unused(&self, _: &[Ipv4Addr]) -> Result<(), String> {
+        Err("this agent does not control the network of its host".to_owned())
+    }
+
     async fn describe(&self) -> NodeNetwork {
         NodeNetwork::unavailable(&self.0)
     }

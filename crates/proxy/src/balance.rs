@@ -1,7 +1,7 @@
 //! Selects a version and its instance, and another one after a failure.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed, Ordering::SeqCst};
 use std::time::Instant;
 
 use ring_types::ingress::{Backend, IpNet};
@@ -39,11 +39,16 @@ impl Upstream {
     }
 
     pub(crate) fn remove(&self) {
-        self.removed.store(true, Relaxed);
+        self.removed.store(true, SeqCst);
+    }
+
+    /// A request takes its lease before it checks for a removal. So a removed instance that is not active gets no further request.
+    pub(crate) fn is_active(&self) -> bool {
+        self.active.load(SeqCst) > 0
     }
 
     pub(crate) fn is_removed(&self) -> bool {
-        self.removed.load(Relaxed)
+        self.removed.load(SeqCst)
     }
 
     pub(crate) fn is_in(&self, blocks: &[IpNet]) -> bool {
@@ -99,7 +104,11 @@ impl<'a> Search<'a> {
             match self.select(choice, now) {
                 Some((version, upstream)) if !self.failed.contains(&upstream.id) => {
                     self.exchange.attempt.set(self.is_compared().then_some(version));
-                    return Ok(self.lease(upstream));
+                    let leased = self.lease(upstream);
+                    if leased.is_removed() {
+                        continue;
+                    }
+                    return Ok(leased);
                 }
                 // A route that has just lost its last instance may get a new one soon, so the request waits for it.
                 None if self.target.emptied.is_none_or(is_over) => return Err(Failure::NoInstance),
@@ -113,7 +122,7 @@ impl<'a> Search<'a> {
 
     /// Makes an instance that of the current attempt.
     pub(crate) fn lease(&self, upstream: &Arc<Upstream>) -> Arc<Upstream> {
-        upstream.active.fetch_add(1, Relaxed);
+        upstream.active.fetch_add(1, SeqCst);
         self.exchange.lease.replace(Some(Lease(upstream.clone())));
         upstream.clone()
     }

@@ -9,9 +9,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
+use ring_types::InstanceId;
 use ring_types::ingress::{IngressStatus, IngressUpdate, IpNet, RoutePeriod, TrafficReport};
 
 use crate::access_log::{self, LogQueue};
+use crate::balance::Upstream;
 use crate::limits::{LOG_STOP_WAIT, Limits, MAX_REPORT_PERIOD, MAX_REPORTED_ROUTES};
 use crate::listener::{Listener, ListenerKind};
 use crate::metrics::Counters;
@@ -56,7 +58,8 @@ pub struct Proxy {
     shared: Arc<Shared>,
     workers: Vec<WorkerThread>,
     listeners: Mutex<Vec<Listener>>,
-    updating: Mutex<()>,
+    /// The instances that have left a route, and may still have requests. An update holds the lock.
+    removed: Mutex<Vec<Arc<Upstream>>>,
     period_start: Mutex<Instant>,
     /// The channel closes when the writer has ended.
     log: Option<(LogQueue, Mutex<mpsc::Receiver<()>>)>,
@@ -84,7 +87,7 @@ impl Proxy {
         let start = |index| WorkerThread::start(index, shared.clone(), log.as_ref().map(|(queue, _)| queue.clone()));
         let workers = (0..config.threads.max(1)).map(start).collect::<io::Result<_>>()?;
         let period_start = Mutex::new(shared.started);
-        Ok(Self { shared, workers, listeners: Mutex::default(), updating: Mutex::default(), period_start, log })
+        Ok(Self { shared, workers, listeners: Mutex::default(), removed: Mutex::default(), period_start, log })
     }
 
     /// Accepts connections from a socket. A kind can have several sockets. A draining proxy closes the socket.
@@ -103,12 +106,21 @@ impl Proxy {
 
     /// Changes routes, certificates and options. The change is in effect when the call returns.
     pub fn apply(&self, update: IngressUpdate) {
-        let _updating = lock(&self.updating);
+        let mut known = lock(&self.removed);
         let (table, removed) = self.shared.table.load().updated(update);
         self.shared.table.store(Arc::new(table));
         for upstream in removed {
             upstream.remove();
+            known.push(upstream);
         }
+        known.retain(|upstream| upstream.is_active());
+    }
+
+    /// Whether a route has one of the instances, or a request or TCP connection to one of them is open.
+    pub fn uses(&self, instances: &[InstanceId]) -> bool {
+        let (removed, table) = (lock(&self.removed), self.shared.table.load_full());
+        let mut all = table.upstreams().chain(removed.iter().filter(|upstream| upstream.is_active()));
+        all.any(|upstream| instances.contains(&upstream.backend.instance))
     }
 
     /// Replaces the address blocks of the nodes that do not answer.

@@ -226,6 +226,10 @@ impl Table {
         self.hosts.values().flat_map(OrdMap::values).chain(self.ports.values())
     }
 
+    pub(crate) fn upstreams(&self) -> impl Iterator<Item = &Arc<Upstream>> {
+        self.targets().flat_map(|target| &target.upstreams)
+    }
+
     pub(crate) fn canary_counts(&self) -> Vec<CanaryCounts> {
         self.canaries.values().filter_map(Weak::upgrade).map(|counters| counters.read()).collect()
     }

@@ -1,6 +1,7 @@
 //! The interface between the agent and the ingress process of its host.
 
 use async_trait::async_trait;
+use ring_types::InstanceId;
 use ring_types::ingress::{IngressStatus, IngressUpdate, TrafficReport};
 
 /// The ingress of this host.
@@ -11,6 +12,9 @@ pub trait Ingress: Send + Sync + 'static {
 
     /// Asks the process for its status, for at most 2 seconds.
     async fn status(&self) -> Result<IngressStatus, String>;
+
+    /// Waits until no route has one of the instances, and their requests have ended. The caller limits the time.
+    async fn wait_unused(&self, instances: &[InstanceId]) -> Result<(), String>;
 
     /// Asks the process for its counts, for at most 2 seconds. None without the role, or if no process counts.
     async fn traffic(&self) -> Option<TrafficReport> {

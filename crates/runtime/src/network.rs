@@ -22,6 +22,10 @@ pub trait ClusterNetwork: Send + Sync + 'static {
     /// Waits until routes, rules and names of a view with this instance are in effect.
     async fn attach(&self, instance: InstanceId, address: Ipv4Addr) -> Result<ClusterAttachment, RuntimeError>;
 
+    /// Waits until no name and no virtual IP leads to the addresses, and no client of this host can still use an earlier answer.
+    /// The caller limits the time.
+    async fn wait_unused(&self, addresses: &[Ipv4Addr]) -> Result<(), String>;
+
     /// The state of the tunnels. With `test`, the host first probes all peers, for at most 5 seconds.
     async fn status(&self, test: bool) -> Result<TunnelStatus, String>;
 

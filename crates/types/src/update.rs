@@ -17,7 +17,8 @@ pub struct UpdatePolicy {
     /// Longest time between two ready instances. `None`: the setting of the control node that accepted the update.
     pub deadline: Option<Span>,
     pub canary: Option<CanaryPolicy>,
-    /// Time in which a stopping instance still serves clients that have not seen its removal. `None`: [`Self::STOP_DELAY`].
+    /// Time in which a stopping instance still serves clients that have not seen its removal. `None`: until it has no clients, at
+    /// most [`Self::STOP_DELAY`].
     pub stop_delay: Option<Span>,
 }
 

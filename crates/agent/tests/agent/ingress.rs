@@ -19,6 +19,10 @@ struct Recorder(UnboundedSender<IngressUpdate>);
 
 #[async_trait]
 impl Ingress for Recorder {
+    async fn wait_unused(&self, _: &[ring_types::InstanceId]) -> Result<(), String> {
+        Err("the instances have requests".to_owned())
+    }
+
     fn update(&self, update: IngressUpdate) {
         let _ = self.0.send(update);
     }

@@ -47,6 +47,10 @@ async fn serve(state: Arc<Mutex<State>>, number: u64, mut connection: Connection
                 let report = lock(&state).traffic();
                 connection.send(&report).await?;
             }
+            Request::Uses(instances) => {
+                let is_used = lock(&state).uses(&instances);
+                connection.send(&is_used).await?;
+            }
             Request::Handover => {
                 let (view, sockets) = lock(&state).handover();
                 WATCHDOG.limit(handover::give(&mut connection, view, sockets)).await?;

@@ -107,6 +107,12 @@ impl State {
         self.proxy.traffic()
     }
 
+    /// The requests of an older process are not known, so they count until its end.
+    pub(super) fn uses(&self, instances: &[ring_types::InstanceId]) -> bool {
+        let has_predecessor = self.predecessors.iter().any(|predecessor| !predecessor.task.is_finished());
+        has_predecessor || self.is_draining() || self.proxy.uses(instances)
+    }
+
     /// Closes the ports. A further call can only shorten the drain.
     pub(super) fn drain(&mut self, limit: Duration) {
         let now = Instant::now();

@@ -2,11 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+use std::time::Instant;
 
 use ring_types::network::{
     DOMAIN, Endpoint, HostSuffix, Ipv4Net, LocalNetwork, NetworkView, Service, node_address, stand_in_address, subnet_of,
 };
 use ring_types::{InstanceId, Name};
+
+use super::GivenAddresses;
 
 /// The sender of a query.
 #[derive(Clone, Copy)]
@@ -119,6 +123,7 @@ type Index = HashMap<String, Vec<usize>>;
 
 #[derive(Default)]
 pub(super) struct Zone {
+    pub(super) given: Arc<GivenAddresses>,
     local: Option<LocalNetwork>,
     /// The blocks of all known nodes.
     blocks: BTreeSet<Ipv4Net>,
@@ -207,6 +212,16 @@ impl Zone {
 
     /// Looks up a name without its final dot.
     pub(super) fn lookup(&self, client: Client<'_>, name: &str) -> Lookup {
+        let found = self.resolve(client, name);
+        if let Lookup::Addresses(addresses) = &found {
+            // The health check of an instance can ask for its own name, and is no client.
+            let is_foreign = |address: &Ipv4Addr| !matches!(client, Client::Namespace(_, own) if own == *address);
+            self.given.record(addresses.iter().copied().filter(is_foreign), Instant::now());
+        }
+        found
+    }
+
+    fn resolve(&self, client: Client<'_>, name: &str) -> Lookup {
         if let Some(reversed) = strip_domain(name, "in-addr.arpa") {
             return self.reverse(client, reversed);
         }

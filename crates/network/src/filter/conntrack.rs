@@ -1,11 +1,13 @@
-//! Deletes tracked UDP flows to removed endpoints. A client that keeps sending would otherwise never reach another endpoint.
+//! The tracked flows to removed endpoints.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use netlink_packet_core::{NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NetlinkHeader, NetlinkMessage, NetlinkPayload};
-use netlink_packet_netfilter::conntrack::{ConntrackAttribute, ConntrackMessage, IPTuple, ProtoTuple, Protocol, Tuple};
+use netlink_packet_netfilter::conntrack::{
+    ConntrackAttribute, ConntrackMessage, IPTuple, ProtoInfo, ProtoInfoTCP, ProtoTuple, Protocol, Tuple,
+};
 use netlink_packet_netfilter::{NetfilterHeader, NetfilterMessage, NetfilterMessageInner, NetfilterProtoFamily};
 use netlink_sys::protocols::NETLINK_NETFILTER;
 use netlink_sys::{Socket, SocketAddr};
@@ -15,13 +17,47 @@ use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use super::rules::Backends;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// The states of conntrack from the first SYN to a close in only one direction, after which a response can still follow.
+const OPEN_STATES: std::ops::RangeInclusive<u8> = 1..=5;
 
-/// Deletes each UDP flow to a virtual IP in `services` whose endpoint is not in `backends`.
-pub(super) async fn delete_stale(services: Ipv4Net, backends: Backends) -> io::Result<()> {
+fn connect() -> io::Result<Socket> {
     let mut socket = Socket::new(NETLINK_NETFILTER)?;
     socket.bind_auto()?;
     socket.connect(&SocketAddr::new(0, 0))?;
     set_socket_timeout(&socket, Timeout::Recv, Some(TIMEOUT))?;
+    Ok(socket)
+}
+
+/// Whether a TCP connection to one of the endpoints is open: directly, through a virtual IP or through a published port.
+pub(crate) async fn has_connections(endpoints: Vec<Ipv4Addr>) -> io::Result<bool> {
+    let task = tokio::task::spawn_blocking(move || {
+        let mut found = false;
+        request(&connect()?, NLM_F_DUMP, ConntrackMessage::Get(Vec::new()), |flow| {
+            found |= server_of_open_connection(&flow).is_some_and(|server| endpoints.contains(&server));
+        })?;
+        Ok(found)
+    });
+    task.await.map_err(io::Error::other)?
+}
+
+fn server_of_open_connection(flow: &[ConntrackAttribute]) -> Option<Ipv4Addr> {
+    let is_open_state = |one: &ProtoInfoTCP| matches!(one, ProtoInfoTCP::State(state) if OPEN_STATES.contains(state));
+    let is_open = |info: &ProtoInfo| matches!(info, ProtoInfo::TCP(tcp) if tcp.iter().any(is_open_state));
+    let (mut server, mut open) = (None, false);
+    for attribute in flow {
+        match attribute {
+            ConntrackAttribute::CtaTupleReply(tuple) => server = addresses(tuple).map(|(from, _)| from),
+            ConntrackAttribute::CtaProtoInfo(infos) => open = infos.iter().any(is_open),
+            _ => {}
+        }
+    }
+    server.filter(|_| open)
+}
+
+/// Deletes each UDP flow to a virtual IP in `services` whose endpoint is not in `backends`. A client that keeps sending would
+/// otherwise never reach another endpoint.
+pub(super) async fn delete_stale(services: Ipv4Net, backends: Backends) -> io::Result<()> {
+    let socket = connect()?;
     let task = tokio::task::spawn_blocking(move || -> io::Result<()> {
         let mut stale = Vec::new();
         request(&socket, NLM_F_DUMP, ConntrackMessage::Get(Vec::new()), |flow| {

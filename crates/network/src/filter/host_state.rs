@@ -1,9 +1,7 @@
 //! Decides which changes of the local endpoints need a check of iptables. The check runs several programs.
 
-use std::collections::BTreeSet;
-
+use ring_types::RuntimeKind;
 use ring_types::network::{Endpoint, LocalNetwork, NetworkView, subnet_of};
-use ring_types::{InstanceId, RuntimeKind};
 
 use super::iptables::Exceptions;
 use super::rules::process_subnets;
@@ -26,20 +24,16 @@ impl HostState {
         Self { exceptions: Exceptions::new(local, process_subnets(view)), podman, others }
     }
 
-    /// A new instance needs the exceptions before its start. Only Podman puts its rules before them during a start.
+    /// Only Podman puts its rules before the exceptions during a start. The periodic repair finds the changes of other programs.
     pub(super) fn needs_check_since(&self, old: &Self) -> bool {
-        self.exceptions != old.exceptions || self.podman != old.podman || !self.instances().is_subset(&old.instances())
-    }
-
-    fn instances(&self) -> BTreeSet<InstanceId> {
-        self.others.iter().map(|endpoint| endpoint.instance).collect()
+        self.exceptions != old.exceptions || self.podman != old.podman
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use ring_types::Name;
     use ring_types::network::{AddressPlan, Subnet};
+    use ring_types::{InstanceId, Name};
 
     use super::*;
 
@@ -69,11 +63,11 @@ mod tests {
     }
 
     #[test]
-    fn only_new_instances_and_podman_need_a_check() {
+    fn only_instances_of_podman_need_a_check() {
         let (placed, ready, successor) = (Some((1, false)), Some((1, true)), Some((2, false)));
         let changes = [(None, placed), (placed, ready), (ready, None), (ready, successor)];
         let checks = |runtime| changes.map(|(old, new)| host(runtime, new).needs_check_since(&host(runtime, old)));
-        assert_eq!(checks(RuntimeKind::Docker), [true, false, false, true]);
+        assert_eq!(checks(RuntimeKind::Docker), [false; 4]);
         assert_eq!(checks(RuntimeKind::Podman), [true; 4]);
     }
 }

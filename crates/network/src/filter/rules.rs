@@ -19,6 +19,7 @@ use crate::dns::LISTEN_PORT;
 const MASK: Ipv4Addr = Ipv4Addr::from_bits(u32::MAX << (32 - SUBNET_PREFIX));
 /// The upper half of the connection mark of a process. The lower half comes from its address.
 const PROCESS_MARK: u32 = 0x5200_0000;
+const VIRTUAL_IP_CHAIN: &str = "vip_";
 
 /// An optional addition to the hooks.
 pub(super) const HALF_CLOSED: &str = include_str!("half_closed.nft");
@@ -40,6 +41,16 @@ pub(super) fn backends(view: &NetworkView) -> Backends {
     // One ready endpoint replaces all others of its service.
     backends.extend(ready);
     backends
+}
+
+pub(super) fn keeps_endpoints(old: &Backends, new: &Backends) -> bool {
+    old.iter().all(|(address, old)| new.get(address).is_some_and(|new| old.is_subset(new)))
+}
+
+/// Whether two tables differ only in the endpoints of their virtual IPs.
+pub(super) fn differ_in_choices(old: &Table, new: &Table) -> bool {
+    let is_other = |(name, _): &(&String, &Vec<String>)| !name.starts_with(VIRTUAL_IP_CHAIN);
+    old.hooks == new.hooks && old.sets == new.sets && old.chains.iter().filter(is_other).eq(new.chains.iter().filter(is_other))
 }
 
 /// The subnets of processes on this node.
@@ -167,7 +178,7 @@ fn add_processes(table: &mut Table, subnet: Ipv4Net, id: &str, cgroups: &Cgroups
 
 /// A virtual IP without endpoints gets no translation, so the sender rejects it.
 fn add_virtual_ips(table: &mut Table, backends: &Backends) {
-    let chain = |address: &Ipv4Addr| format!("vip_{}", identifier(*address));
+    let chain = |address: &Ipv4Addr| format!("{VIRTUAL_IP_CHAIN}{}", identifier(*address));
     for (address, endpoints) in backends {
         let choices: Vec<_> = endpoints.iter().enumerate().map(|(index, endpoint)| format!("{index} : {endpoint}")).collect();
         table.add_rule(&chain(address), format!("dnat to numgen random mod {} map {{ {} }}", choices.len(), choices.join(", ")));

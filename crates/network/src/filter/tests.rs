@@ -74,6 +74,25 @@ fn a_virtual_ip_without_ready_endpoints_loses_its_chain() {
 }
 
 #[test]
+fn only_a_further_endpoint_of_a_working_virtual_ip_can_wait_for_a_batch() {
+    let with_second = |first: bool, second: Option<bool>| {
+        let mut view = view(&[]);
+        let known = view.endpoints.values_mut().next().unwrap();
+        known.ready = first;
+        let added = second.map(|ready| Endpoint { address: "10.160.0.35".parse().unwrap(), slot: 1, ready, ..known.clone() });
+        view.endpoints.extend(added.map(|added| (added.address, added)));
+        view
+    };
+    let can_wait = |old: NetworkView, new: NetworkView| {
+        rules::keeps_endpoints(&rules::backends(&old), &rules::backends(&new))
+            && rules::differ_in_choices(&table_of(&old), &table_of(&new))
+    };
+    assert!(can_wait(with_second(true, Some(false)), with_second(true, Some(true))));
+    assert!(!can_wait(with_second(false, Some(false)), with_second(false, Some(true))), "the first endpoint");
+    assert!(!can_wait(with_second(true, Some(true)), with_second(false, Some(true))), "a removal");
+}
+
+#[test]
 fn a_new_block_replaces_the_table() {
     let mut view = view(&[]);
     let old = table_of(&view);

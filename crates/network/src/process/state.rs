@@ -158,7 +158,7 @@ impl State {
         if repair && let Err(error) = self.inspect().await {
             tracing::warn!("cannot read the interfaces of the host: {error}");
         }
-        if repair || changed {
+        if repair || changed || self.filter.is_behind() {
             self.reconcile(repair).await;
         }
         self.save();
@@ -248,6 +248,7 @@ impl State {
         self.published.send_replace(Published {
             description,
             applied,
+            given: self.plane.as_ref().and_then(|plane| Some(plane.dns.as_ref()?.given.clone())),
             probes: self.plane.as_ref().map(|plane| plane.probes.clone()),
             stand_in: self.plane.as_ref().and_then(|plane| plane.stand_in.as_ref()).map(StandIn::source),
         });

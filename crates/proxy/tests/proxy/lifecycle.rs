@@ -95,3 +95,19 @@ async fn a_blocked_log_drops_lines_and_delays_no_request() {
     .await;
     assert!(lab.proxy.status().log_dropped_at.is_some());
 }
+
+#[tokio::test]
+async fn an_instance_is_in_use_until_it_has_left_its_routes_and_its_requests_have_ended() {
+    let (lab, instance) = Lab::simple();
+    let id = [format!("00000000-0000-0000-0000-{:012}", instance.address.port()).parse().unwrap()];
+    assert!(lab.proxy.uses(&id));
+    let (mut client, (mut upstream, _)) =
+        (lab.send(GET).await, instance.answer("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\na").await);
+    for name in ["next", "last"] {
+        lab.serve(root(), &[Instance::new().named(name)]);
+        assert!(lab.proxy.uses(&id), "the response is incomplete");
+    }
+    upstream.send("b").await;
+    assert_eq!(client.read().await.body, "ab");
+    until(|| !lab.proxy.uses(&id)).await;
+}

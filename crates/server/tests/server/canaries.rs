@@ -23,6 +23,10 @@ struct CountingIngress {
 impl ring_runtime::Ingress for CountingIngress {
     fn update(&self, _: IngressUpdate) {}
 
+    async fn wait_unused(&self, _: &[ring_types::InstanceId]) -> Result<(), String> {
+        Ok(())
+    }
+
     async fn status(&self) -> Result<IngressStatus, String> {
         Ok(IngressStatus::default())
     }

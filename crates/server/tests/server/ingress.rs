@@ -17,6 +17,10 @@ struct FixedIngress;
 impl ring_runtime::Ingress for FixedIngress {
     fn update(&self, _: IngressUpdate) {}
 
+    async fn wait_unused(&self, _: &[ring_types::InstanceId]) -> Result<(), String> {
+        Ok(())
+    }
+
     async fn status(&self) -> Result<IngressStatus, String> {
         let counters = |route: &str| RouteMetrics {
             route: route.to_owned(),
