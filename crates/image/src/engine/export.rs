@@ -19,7 +19,7 @@ use crate::section::{BUFFER_BYTES, Section};
 use crate::target::{Pushed, Target};
 
 /// `docker save` exports a smaller image about as fast as `docker push` compresses its changes.
-const LARGE_IMAGE_BYTES: u64 = 64_000_000;
+const LARGE_IMAGE_BYTES: u64 = 24_000_000;
 
 impl Engine {
     pub async fn push(&self, image: &LocalImage, target: Target<'_>) -> Result<Pushed> {
