@@ -46,8 +46,10 @@ const REPLAY_END: &[u8] = b"replay_end";
 /// Size of the write-ahead logs above which RocksDB flushes all column families. Otherwise a rarely written family would keep old
 /// logs forever.
 const WAL_LIMIT: u64 = 32 << 20;
-/// Size of the memtable of each column family.
-const WRITE_BUFFER: usize = 8 << 20;
+/// Size of a memtable. Nothing reads it, so its only use is to collect the writes for one file.
+const WRITE_BUFFER: usize = 2 << 20;
+/// The memtables of a column family that a slow disk can keep before writes have to wait.
+const WRITE_BUFFERS: i32 = 8;
 /// Size of the block cache, which all column families share.
 ///
 /// The state and the latest log entries are in memory. So files are read only at startup and for members that were offline. Each
@@ -328,6 +330,7 @@ fn family_options(cache: &Cache) -> Options {
     let mut options = Options::default();
     options.set_block_based_table_factory(&blocks);
     options.set_write_buffer_size(WRITE_BUFFER);
+    options.set_max_write_buffer_number(WRITE_BUFFERS);
     options.set_compression_type(rocksdb::DBCompressionType::Lz4);
     options
 }
