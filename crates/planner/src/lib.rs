@@ -46,7 +46,7 @@ pub use autoscale::{AutoscaleOptions, Load, autoscale};
 pub use leases::{Heartbeat, LeaseCheck, LeaseOptions, LossSuppression, check_leases};
 use placement::{Placer, Turn};
 use plan_builder::PlanBuilder;
-pub use preview::{Preview, PreviewInstance, preview};
+pub use preview::{Preview, PreviewInstance, is_time_to_fetch, next_nodes, preview};
 pub use rebalance::{PlannedMove, rebalance};
 pub use update::canary;
 pub use update::outdated::outdated_workers;

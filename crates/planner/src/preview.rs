@@ -7,8 +7,9 @@
 use std::collections::BTreeSet;
 
 use ring_state::{Deployment, Instance, State, Strategy, may_run};
-use ring_types::{DeploymentId, NodeId};
+use ring_types::{DeploymentId, NodeId, PullPolicy};
 
+use crate::deployment::dependencies::UnmetDependency;
 use crate::deployment::{dependencies, references, view};
 use crate::job::queue;
 use crate::messages;
@@ -46,6 +47,29 @@ pub fn preview(state: &State, deployments: &[DeploymentId]) -> Vec<Preview> {
         .iter()
         .map(|found| found.map(|deployment| preview_deployment(state, &mut placer, deployment)).unwrap_or_default())
         .collect()
+}
+
+/// Whether nodes should fetch the image of a deployment now: while it waits for a dependency, or for the first checks of its update.
+pub fn is_time_to_fetch(state: &State, deployment: &Deployment) -> bool {
+    let spec = &deployment.spec;
+    if spec.image.is_empty() || !state.expects_instances(deployment) {
+        return false;
+    }
+    // The dependency can be the job that pushes the tag, and a node that has the tag would not pull it again.
+    let is_fixed = spec.stored_image().is_some() || spec.image.contains('@') || deployment.image_digest.is_some();
+    match dependencies::find_unmet(state, deployment) {
+        Some(UnmetDependency::Waiting(_)) => is_fixed || spec.config.image_pull_policy == PullPolicy::Always,
+        Some(_) => false,
+        // An earlier fetch would share the bandwidth with the first instance.
+        None => !deployment.keeps_parent() && state.has_running_instance(deployment),
+    }
+}
+
+/// The nodes that probably get the missing instances of a deployment, and have none of it yet.
+pub fn next_nodes(state: &State, deployment: DeploymentId) -> BTreeSet<NodeId> {
+    let used: BTreeSet<NodeId> = state.instances_of(deployment).map(|instance| instance.node).collect();
+    let predicted = preview(state, &[deployment]).into_iter().flat_map(|one| one.instances);
+    predicted.filter_map(|instance| instance.placed.ok()).filter(|node| !used.contains(node)).collect()
 }
 
 /// Returns instances of other versions that end before the new ones start.

@@ -124,12 +124,23 @@ impl State {
         own.into_iter().chain(uploads.map(|upload| (upload.image.as_str(), self.stored_image(&spec.namespace, &upload.image))))
     }
 
-    /// Whether the blob belongs to an assignment of the node, or to a deployment whose volume moves there.
+    /// Whether a deployment is going to get instances, after its dependencies or during its update.
+    pub fn expects_instances(&self, deployment: &Deployment) -> bool {
+        let waits = !deployment.released && !deployment.spec.depends_on.is_empty() && deployment.schedule.is_none();
+        let has_ended = deployment.deleting || deployment.stopped || deployment.has_failed_rollout() || self.is_final(deployment);
+        (waits || deployment.is_rolling_out()) && !has_ended
+    }
+
+    /// Whether the blob belongs to an assignment of the node, to a deployment whose volume moves there, or to one whose next
+    /// instance the node could get.
     pub fn node_needs_blob(&self, node: NodeId, namespace: &Name, digest: &str) -> bool {
         let moves = self.transfers().filter(|one| one.node == node && one.ended_at.is_none() && one.source().is_some());
         let arriving = moves.flat_map(|transfer| self.transfer_users(transfer)).map(|user| user.deployment.id);
         let deployments = self.instances_on(node).map(|instance| instance.deployment).chain(arriving);
         let deployments = deployments.filter_map(|id| self.deployment(id)).filter(|one| one.spec.namespace == *namespace);
+        let suits =
+            |one: &&Arc<Deployment>| self.expects_instances(one) && self.node(node).is_some_and(|node| node.matches(&one.spec));
+        let deployments = deployments.chain(self.deployments_in(namespace).filter(suits));
         let mut images = deployments.flat_map(|deployment| self.needed_images(deployment)).filter_map(|(_, image)| image);
         images.any(|image| image.blobs().any(|blob| blob.digest == digest))
     }

@@ -250,7 +250,7 @@ impl Instance {
         self.goal == Goal::Run && self.is_ready(spec)
     }
 
-    /// Time between the stop request and SIGTERM. It lets proxies and DNS remove the instance first. An instance without
+    /// Longest time between the stop request and SIGTERM. It lets proxies and DNS remove the instance first. An instance without
     /// routes has it only if another one takes over, and if it has health checks or an address in the cluster network.
     pub fn shutdown_delay(&self, spec: &Specification) -> Span {
         use StopCause::{Drained, MakesRoom, Rebalanced, ScaledDown, Superseded};

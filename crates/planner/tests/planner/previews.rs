@@ -1,6 +1,6 @@
 //! Tests that a preview matches the later plans.
 
-use ring_planner::{Preview, preview};
+use ring_planner::{Preview, is_time_to_fetch, next_nodes, preview};
 use ring_types::{DeploymentId, NodeId, Port, Protocol};
 
 use crate::world::{World, gated, job, needs, worker};
@@ -80,4 +80,37 @@ fn previews_account_for_earlier_placements() {
     let second = world.create(needs(worker("b", 1), 3000, 100));
     let both = preview(&world.state, &[first, second]);
     assert!(both[0].instances[0].placed.is_ok() && both[1].instances[0].placed.is_err(), "{both:?}");
+}
+
+#[test]
+fn only_a_fixed_image_is_fetched_while_a_dependency_runs() {
+    let mut world = World::with_nodes(3);
+    world.create(job("migrate"));
+    for (name, image, expected) in [("tag", "web:1".to_owned(), false), ("digest", format!("web@sha256:{:064}", 1), true)] {
+        let mut spec = gated(name, 2, &image);
+        spec.config.image_pull_policy = ring_types::PullPolicy::IfNotPresent;
+        let condition = ring_types::Prerequisite::Completed;
+        spec.depends_on = vec![ring_types::DependencySpec { deployment: "migrate".into(), condition }];
+        let id = world.create(spec);
+        world.settle();
+        assert_eq!(is_time_to_fetch(&world.state, &world.deployment(id)), expected, "{name}");
+        assert_eq!(next_nodes(&world.state, id).len(), 2);
+    }
+}
+
+#[test]
+fn the_other_nodes_of_an_update_fetch_after_its_first_instance_has_started() {
+    let mut world = World::with_nodes(3);
+    let old = world.create(gated("w", 3, "web:1"));
+    world.settle();
+    world.run_all(old);
+    world.pass_checks();
+    world.settle();
+    let new = world.change(gated("w", 3, "web:2"), false).id;
+    world.settle();
+    assert!(!is_time_to_fetch(&world.state, &world.deployment(new)));
+    world.run_all(new);
+    assert!(is_time_to_fetch(&world.state, &world.deployment(new)));
+    let (nodes, first) = (next_nodes(&world.state, new), world.live(new)[0].node);
+    assert!(nodes.len() == 2 && !nodes.contains(&first), "{nodes:?}");
 }

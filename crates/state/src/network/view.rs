@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use imbl::ordmap::DiffItem;
 use ring_types::network::{ALL_NAMESPACES, LocalNetwork, NetworkEntry, NetworkKey, NetworkUpdate};
-use ring_types::{Name, NodeId};
+use ring_types::{Name, NodeId, Specification};
 
 use super::index::Entries;
-use crate::State;
+use crate::{Node, State};
 
 /// The network view of one node at one moment. It shares its entries with the state.
 #[derive(Clone, Debug, Default)]
@@ -69,6 +69,14 @@ impl State {
             }
         }
         NetworkSnapshot { scope, entries: index.entries.clone() }
+    }
+
+    /// Whether the view of a node can have the endpoints of a deployment.
+    pub fn resolves_service(&self, node: &Node, spec: &Specification) -> bool {
+        let is_shared =
+            !spec.allow_from.is_empty() || self.network.shared.contains_key(&(spec.namespace.clone(), spec.name.clone()));
+        let mut subnets = node.block.into_iter().flat_map(|block| self.network.subnets_in(block));
+        subnets.any(|subnet| is_shared || subnet.namespace == spec.namespace)
     }
 
     /// Whether a network view may differ from that in an earlier state.
