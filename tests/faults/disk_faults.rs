@@ -20,9 +20,9 @@ use crate::faults::register_clients::{self, Registers};
 const LOSSES: usize = 6;
 
 /// Starts three control nodes. Each has a disk that fails on request.
-fn start(name: &str) -> Option<(Lab, Vec<FaultyDisk>, Cluster)> {
+pub(super) fn start(name: &str, other_hosts: &[&str]) -> Option<(Lab, Vec<FaultyDisk>, Cluster)> {
     ring_guard::has(&[ring_guard::Need::Device("/dev/fuse")]).then_some(())?;
-    let lab = Lab::builder(name).hosts(CONTROLS).start_or_skip()?;
+    let lab = Lab::builder(name).hosts(CONTROLS).hosts(other_hosts.iter().copied()).start_or_skip()?;
     let disks: Vec<_> = CONTROLS.iter().map(|host| lab.faulty_disk(host, "ailing").unwrap()).collect();
     let place = |options: Options, (host, disk): (&&str, &FaultyDisk)| options.data_dir(host, disk.path());
     let options = CONTROLS.iter().zip(&disks).fold(Options::default(), place);
@@ -31,7 +31,7 @@ fn start(name: &str) -> Option<(Lab, Vec<FaultyDisk>, Cluster)> {
 }
 
 /// Waits until a control node acknowledges a write.
-fn wait_write(cluster: &Cluster, control: usize, name: &str) {
+pub(super) fn wait_write(cluster: &Cluster, control: usize, name: &str) {
     let key = new_key();
     wait::eventually(IN_TIME, "an acknowledged write", || {
         let answer = cluster.post(control, "/namespaces", &json!({ "name": name }), &key)?;
@@ -48,7 +48,7 @@ fn count_writes(load: &Workload<'_>) -> usize {
 /// All control nodes lose power at the same time, several times and under load. Most disks must have each acknowledged write.
 #[test]
 fn acknowledged_writes_survive_a_power_loss_of_all_control_nodes() {
-    let Some((_lab, disks, cluster)) = start("power") else { return };
+    let Some((_lab, disks, cluster)) = start("power", &[]) else { return };
     let seed = crate::faults::fault_runner::seed_from_env();
     report::line(&format!("seed of the power losses: {seed}; repeat them with RING_FAULT_SEED={seed}"));
     let (mut rng, load, registers) = (StdRng::seed_from_u64(seed), Workload::new(&cluster), Registers::default());
@@ -96,7 +96,7 @@ fn acknowledged_writes_survive_a_power_loss_of_all_control_nodes() {
 
 /// A control node with failing syncs stops with an error, and the others continue. Later it catches up.
 fn check_failing_sync(name: &str, leads: bool) {
-    let Some((_lab, disks, cluster)) = start(name) else { return };
+    let Some((_lab, disks, cluster)) = start(name, &[]) else { return };
     let leader = cluster.leader().unwrap();
     let one = if leads { leader } else { (leader + 1) % 3 };
     let (node, other) = (cluster.control(one), (one + 1) % 3);
@@ -132,7 +132,7 @@ fn a_leader_whose_syncs_fail_ends_and_catches_up_later() {
 
 #[test]
 fn writes_are_acknowledged_only_when_durable() {
-    let Some((_lab, disks, cluster)) = start("sync-none") else { return };
+    let Some((_lab, disks, cluster)) = start("sync-none", &[]) else { return };
     wait_write(&cluster, 0, "before");
     // Every write needs at least one follower, and neither can store it.
     let leader = cluster.leader().unwrap();
@@ -158,7 +158,7 @@ fn writes_are_acknowledged_only_when_durable() {
 
 #[test]
 fn a_slow_disk_affects_only_its_node() {
-    let Some((_lab, disks, cluster)) = start("slow-disk") else { return };
+    let Some((_lab, disks, cluster)) = start("slow-disk", &[]) else { return };
     let leader = cluster.leader().unwrap();
     let slow = (leader + 1) % 3;
     disks[slow].slow_syncs(Duration::from_millis(700));
@@ -184,7 +184,7 @@ fn a_slow_disk_affects_only_its_node() {
     }
 }
 
-fn term(cluster: &Cluster) -> String {
+pub(super) fn term(cluster: &Cluster) -> String {
     let metrics = cluster.get_from(0, "/metrics").unwrap().body;
     metrics.lines().find_map(|line| line.strip_prefix("ring_raft_term ")).unwrap().to_owned()
 }
@@ -206,10 +206,10 @@ fn stall_leader(cluster: &Cluster, disks: &[FaultyDisk], time: Duration) -> (usi
     (leader, before)
 }
 
-/// RocksDB opens a new log file when a memtable of 8 MiB is full. Here that takes longer than the election timeout.
+/// RocksDB opens a new log file when a memtable is full. Here that takes longer than the election timeout.
 #[test]
 fn a_leader_keeps_its_term_while_its_database_waits_for_the_disk() {
-    let Some((_lab, disks, cluster)) = start("slow-leader") else { return };
+    let Some((_lab, disks, cluster)) = start("slow-leader", &[]) else { return };
     let write_configs = |numbers: std::ops::Range<usize>| {
         for n in numbers {
             let config = json!({ "namespace": "test", "name": format!("c{n}"), "data": { "k": "x".repeat(256 << 10) } });
@@ -218,9 +218,9 @@ fn a_leader_keeps_its_term_while_its_database_waits_for_the_disk() {
         }
     };
     // The memtable must become full early in the stall.
-    write_configs(0..26);
+    write_configs(0..6);
     let (leader, before) = stall_leader(&cluster, &disks, Duration::from_secs(7));
-    write_configs(26..36);
+    write_configs(6..16);
     // This returns when the disk works again.
     std::fs::write(disks[leader].path().join("probe"), "").unwrap();
     wait_write(&cluster, 0, "after");
@@ -230,7 +230,7 @@ fn a_leader_keeps_its_term_while_its_database_waits_for_the_disk() {
 
 #[test]
 fn a_leader_whose_disk_hangs_is_replaced_and_catches_up_later() {
-    let Some((_lab, disks, cluster)) = start("hung-leader") else { return };
+    let Some((_lab, disks, cluster)) = start("hung-leader", &[]) else { return };
     let (leader, before) = stall_leader(&cluster, &disks, Duration::from_secs(20));
     wait::until(IN_TIME, "an election", || term(&cluster) != before).unwrap();
     wait_write(&cluster, 0, "meanwhile");

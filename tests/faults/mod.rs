@@ -14,5 +14,6 @@ mod host_faults;
 mod inject;
 mod job_client;
 mod load;
+mod overload;
 mod register_clients;
 mod soak;

@@ -79,6 +79,11 @@ impl HostIngress {
         Ok(found)
     }
 
+    pub(crate) async fn wait_unused(&self, instances: &[ring_types::InstanceId]) -> Result<(), String> {
+        let Some(ingress) = &self.ingress else { return Ok(()) };
+        ingress.wait_unused(instances).await
+    }
+
     /// Removes the role, the routes and the private keys.
     pub(crate) fn switch_off(&self) {
         self.update(IngressUpdate { complete: true, ..IngressUpdate::default() });

@@ -62,6 +62,8 @@ pub(crate) struct InstanceUpdate {
     pub(crate) process_ended: bool,
     /// See [`ring_state::InstanceReport::memory_kills`].
     pub(crate) memory_kills: u32,
+    /// The stopping instance has no clients.
+    pub(crate) is_unused: bool,
     /// The progress of a shutdown of the host.
     pub(crate) shutdown: Shutdown,
     /// The runtime may have a new state for the instance.

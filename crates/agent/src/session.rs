@@ -8,6 +8,7 @@ mod heartbeats;
 mod incarnation;
 mod leftovers;
 mod logs;
+mod removals;
 mod requests;
 mod runs;
 mod streams;
@@ -21,7 +22,7 @@ use std::time::Duration;
 use ring_proto::Wire as _;
 use ring_proto::agent::v1::agent_service_client::AgentServiceClient;
 use ring_proto::agent::v1::{AgentMessage, ControlMessage, Hello, Welcome, agent_message, control_message};
-use ring_types::{ClusterIncarnation, Epoch, NodeInfo};
+use ring_types::{ClusterIncarnation, Epoch, Feature, NodeInfo};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tokio_stream::StreamExt as _;
@@ -128,8 +129,9 @@ impl Sessions {
                 SessionEnd::Disconnected(reason) => reason,
             };
             failures = if welcomed { 1 } else { failures + 1 };
-            // Thousands of simultaneous handshakes would time out, and their repetitions would keep the control nodes busy.
-            let pause = if self.instances.needs_contact() { 0 } else { self.pause };
+            // Older control nodes begin all handshakes at once. Thousands would time out, and their repetitions would keep them busy.
+            let is_paced = self.context.cluster_version().has(Feature::SessionAdmission);
+            let pause = if is_paced || self.instances.needs_contact() { 0 } else { self.pause };
             let spread = (REDIAL_SPREAD * pause * failures.min(3)).mul_f64(rand::random());
             let delay = backoff(failures, (REDIAL_FIRST, self.config.timing.max_reconnect_delay)) + spread;
             // A disconnected node retries without end, so each cause is a warning only once in some time.

@@ -196,6 +196,7 @@ impl InstanceTask {
         self.run_state.committed_state = self.run_state.committed_state.max(update.acknowledged);
         self.run_state.health = update.health.or(self.run_state.health.take());
         self.run_state.process_ended |= update.process_ended;
+        self.run_state.is_unused |= update.is_unused;
         self.run_state.memory_kills = self.run_state.memory_kills.max(update.memory_kills);
         self.run_state.shutdown = self.run_state.shutdown.max(update.shutdown);
         if update.inspect {
@@ -263,7 +264,8 @@ impl InstanceTask {
             Step::Stop(grace) => {
                 self.mailbox.freeze.begin_stop();
                 let disconnected = self.record.as_ref().is_some_and(|record| record.cut_off);
-                tracing::info!(instance = short_id(self.instance), %grace, cut_off = disconnected, "stopping");
+                let unused = self.run_state.is_unused;
+                tracing::info!(instance = short_id(self.instance), %grace, cut_off = disconnected, unused, "stopping");
                 self.observed = None;
                 let (runtime, instance) = (self.runtime()?, self.instance);
                 self.while_reporting(runtime.stop(instance, grace)).await?;

@@ -126,6 +126,8 @@ codes! {
         "Close unused connections, use another control node, or change `[server.limits]`.";
     ServerInternal = "server.internal", 500: "Internal error of the control node.",
         "Check its log and report the problem.";
+    ServerOverloaded = "server.overloaded", 503: "The control node has more open requests than it can finish in a second. The request had no effect.",
+        "Try again after `Retry-After`. If it lasts, find the busy client in `ring audit`, and check the disks of the control nodes.";
     ServerStopping = "server.stopping", 503: "The control node is stopping.", "Use another control node.";
     ServerStorage = "server.storage", 503: "The control node has a disk error and is shutting down, or cannot read or write a stored image.",
         "Use another control node, and check the log of this one.";

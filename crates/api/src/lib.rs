@@ -35,6 +35,9 @@ pub const REVISION: &str = "ring-revision";
 /// Reply header of a stale read: milliseconds since the control node last knew that its state was current.
 pub const STALE_AGE: &str = "ring-stale-age";
 
+/// Request header of a client that sends no traffic to the instances that it reads. Its requests then delay no stop.
+pub const SENDS_NO_TRAFFIC: &str = "ring-sends-no-traffic";
+
 /// Reply header with the name of the control node that answered.
 pub const SERVED_BY: &str = "ring-served-by";
 

@@ -51,7 +51,8 @@ impl Target {
             trust = others.trust(&hosts).unwrap_or(trust);
             hosts = others.extend(hosts)?;
         }
-        Ok(Client::trusting(hosts, token, ClientTimeouts::default(), trust)?.with_traceparent(env_var("TRACEPARENT").as_deref()))
+        let client = Client::trusting(hosts, token, ClientTimeouts::default(), trust)?.sending_no_traffic(true);
+        Ok(client.with_traceparent(env_var("TRACEPARENT").as_deref()))
     }
 
     /// Parses the list of control nodes.

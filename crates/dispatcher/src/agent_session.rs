@@ -30,6 +30,8 @@ use super::service::SessionContext;
 use super::session_registry::{AgentSender, SessionGuard, SessionItem};
 
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
+/// An agent waits 15 seconds for its welcome message.
+const TURN_TIMEOUT: Duration = Duration::from_secs(10);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// An agent that accepts no message for this time counts as disconnected.
 const SEND_TIMEOUT: Duration = Duration::from_secs(10);
@@ -105,6 +107,8 @@ impl AgentSession {
         let applicant = Applicant::read(self.caller, &hello)?;
         let info = parse_info(hello.info, self.caller.source)?;
         let (level, reads_views) = (info.level, info.network.is_some());
+        let turn = tokio::time::timeout(TURN_TIMEOUT, self.context.registrations.acquire()).await;
+        let turn = turn.map_err(|_| SessionEnd::goodbye("this control node is busy with other new sessions"))?;
         let version = self.context.store.local_state().cluster_version();
         let (epoch, revision) = applicant.register(&self.context, version, downgrade_node_info(version, info)).await?;
         let stopping = || SessionEnd::goodbye("this control node is stopping");
@@ -112,6 +116,7 @@ impl AgentSession {
         self.context.heartbeats.record(self.node, epoch, Vec::new(), None);
         let changes = self.context.notifier.subscribe([Topic::Cluster, Topic::Node(self.node)]);
         let sent = self.send_initial_state(epoch).await?;
+        drop(turn);
         tracing::info!(node = %self.node, epoch = epoch.0, "the agent's session is open");
         let mut workers = JoinSet::new();
         let registered = self.spawn_workers((epoch, applicant, level), &mut workers);
@@ -228,7 +233,15 @@ impl AgentSession {
         registered: Registration,
     ) -> Result<SessionEnd, SessionEnd> {
         let context = &self.context;
-        let (isolated, stopping) = (context.heartbeats.wait_leader_lost(), context.stop.cancelled());
+        let isolated = async {
+            // An older agent would count each answered heartbeat as a contact with the cluster.
+            if registered.level.has(Feature::SessionAdmission) {
+                context.heartbeats.wait_cut_off().await;
+            } else {
+                context.heartbeats.wait_leader_lost().await;
+            }
+        };
+        let stopping = context.stop.cancelled();
         tokio::pin!(isolated, stopping);
         let (mut ticket_request, mut ticket) = (TicketRequest::default(), None);
         tracing::debug!(node = %self.node, boot = %registered.applicant.run, "registered");
@@ -282,10 +295,13 @@ impl AgentSession {
             Some(rows) => sent.assignments.change(&state, rows),
             None => Some(sent.assignments.complete(&state)),
         };
-        match assignments {
-            Some(assignments) => self.send(Message::Assignments(assignments)).await,
-            None => Ok(()),
+        let Some(assignments) = assignments else { return Ok(()) };
+        let confirmations = self.context.removals.confirmations(&state, &assignments, &self.out);
+        self.send(Message::Assignments(assignments)).await?;
+        for confirmation in confirmations {
+            tokio::spawn(confirmation);
         }
+        Ok(())
     }
 
     /// Sends the new cluster version to the agent.
@@ -344,7 +360,8 @@ impl AgentSession {
                 let pause = self.context.store.local_state().heartbeat_pause().duration();
                 let may_skip = pause.div_duration_f32(HEARTBEAT_INTERVAL) as u32;
                 self.context.heartbeats.record(self.node, registered.epoch, usage, traffic);
-                self.send(Message::Heartbeat(HeartbeatReply { sequence, may_skip })).await
+                let no_leader = self.context.heartbeats.lost_leader();
+                self.send(Message::Heartbeat(HeartbeatReply { sequence, may_skip, no_leader })).await
             }
             Some(Incoming::Claim(request)) => enqueue(&registered.claims, (request, ticket.take())),
             Some(Incoming::Report(request)) => enqueue(&registered.reports, request),

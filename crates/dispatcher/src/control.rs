@@ -1,11 +1,13 @@
 //! `ControlService`: requests between control nodes, except Raft messages.
 
+use std::sync::Arc;
+
 use ring_proto::Wire;
 use ring_proto::agent::v1::{Answer, ExecOutput};
 use ring_proto::cluster::v1::control_service_server::ControlService;
 use ring_proto::cluster::v1::{
-    AskRequest, ContactsReply, ContactsRequest, ExecOpen, ExecRequest, LocateReply, LocateRequest, LogsReply, LogsRequest,
-    ResetPasswordReply, ResetPasswordRequest, TrafficRequest, exec_request,
+    AskRequest, ConfirmRemovalReply, ConfirmRemovalRequest, ContactsReply, ContactsRequest, ExecOpen, ExecRequest, LocateReply,
+    LocateRequest, LogsReply, LogsRequest, ResetPasswordReply, ResetPasswordRequest, TrafficRequest, exec_request,
 };
 use ring_proto::state::v1::ClusterTraffic;
 use ring_store::Store;
@@ -17,7 +19,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::exec::forward_exec;
 use super::logs::log_error_to_status;
 use super::password_reset::reset_password;
-use super::{HeartbeatForwarder, LogRequest, LogStream, PeerAuthorizer, SessionRegistry};
+use super::{HeartbeatForwarder, LogRequest, LogStream, PeerAuthorizer, Removals, SessionRegistry};
 
 /// The service for the other control nodes.
 #[derive(Clone)]
@@ -26,12 +28,19 @@ pub struct ControlApi {
     store: Store,
     heartbeats: HeartbeatForwarder,
     sessions: SessionRegistry,
+    removals: Arc<Removals>,
 }
 
 impl ControlApi {
     /// Creates the service. `sessions` are the agent sessions of this control node.
-    pub fn new(peer_auth: PeerAuthorizer, store: Store, heartbeats: HeartbeatForwarder, sessions: SessionRegistry) -> Self {
-        Self { peer_auth, store, heartbeats, sessions }
+    pub fn new(
+        peer_auth: PeerAuthorizer,
+        store: Store,
+        heartbeats: HeartbeatForwarder,
+        sessions: SessionRegistry,
+        removals: Arc<Removals>,
+    ) -> Self {
+        Self { peer_auth, store, heartbeats, sessions, removals }
     }
 }
 
@@ -90,6 +99,13 @@ impl ControlService for ControlApi {
         let (sender, receiver) = mpsc::channel(8);
         tokio::spawn(forward_exec(command, requests, sender));
         Ok(Response::new(ReceiverStream::new(receiver)))
+    }
+
+    async fn confirm_removal(&self, request: Request<ConfirmRemovalRequest>) -> Result<Response<ConfirmRemovalReply>, Status> {
+        self.peer_auth.authorize_member(&request)?;
+        let confirmed = self.removals.ask_own(request.get_ref()).await;
+        let node_ids = confirmed.ok_or_else(|| Status::failed_precondition("a program reads the list of deployments"))?;
+        Ok(Response::new(ConfirmRemovalReply { node_ids }))
     }
 
     async fn reset_password(&self, request: Request<ResetPasswordRequest>) -> Result<Response<ResetPasswordReply>, Status> {

@@ -29,8 +29,12 @@ const SEND_INTERVAL: Duration = Duration::from_millis(500);
 const CONNECT_INTERVAL: Duration = Duration::from_secs(5);
 /// Longest wait for the reply of the leader.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
-/// Without leader contact for this time, a control node serves no agents.
+/// Without leader contact for this time, a control node accepts no sessions, and confirms no contact in the open ones.
 const LEADER_LOST_AFTER: Duration = Duration::from_secs(3);
+/// Open sessions stay for this time after the other voters have shown that they would serve the agents no better.
+const SHARED_FAULT_VALID: Duration = Duration::from_millis(2500);
+/// An election takes seconds. After this time, the cause may be a fault that the questions to the voters do not find.
+const LONGEST_SHARED_FAULT: Duration = Duration::from_secs(30);
 
 /// A longer list of unsent measurements is dropped at the next heartbeat of its node.
 const MAX_UNSENT_USAGE: usize = 20_000;
@@ -66,13 +70,15 @@ pub struct HeartbeatForwarder {
     unsent: Arc<Mutex<BTreeMap<NodeId, UnsentHeartbeat>>>,
     reports: Arc<UnsentReports>,
     leader_contact: Arc<watch::Sender<Instant>>,
+    /// The last time at which this control node was not cut off from the others.
+    not_cut_off: Arc<watch::Sender<Instant>>,
 }
 
 impl HeartbeatForwarder {
     /// Creates the forwarder. While this control node leads, heartbeats go to `sink`.
     pub fn new(store: Store, peers: Peers, sink: Arc<dyn HeartbeatSink>) -> Self {
-        let leader_contact = Arc::new(watch::Sender::new(Instant::now()));
-        Self { store, peers, sink, unsent: Arc::default(), reports: Arc::default(), leader_contact }
+        let [leader_contact, not_cut_off] = [(); 2].map(|()| Arc::new(watch::Sender::new(Instant::now())));
+        Self { store, peers, sink, unsent: Arc::default(), reports: Arc::default(), leader_contact, not_cut_off }
     }
 
     /// Records a heartbeat from an agent session, with the resource usage of its instances and the counts of its ingress.
@@ -159,6 +165,30 @@ impl HeartbeatForwarder {
         }
     }
 
+    /// Waits until the leader is lost, and agents may find one elsewhere. During an election they would only cause handshakes.
+    pub(super) async fn wait_cut_off(&self) {
+        loop {
+            let contact = *self.leader_contact.borrow();
+            let shared = (*self.not_cut_off.borrow() + SHARED_FAULT_VALID).min(contact + LONGEST_SHARED_FAULT);
+            let end = shared.max(contact + LEADER_LOST_AFTER);
+            if end < Instant::now() {
+                return;
+            }
+            tokio::time::sleep_until(end + Duration::from_millis(1)).await;
+        }
+    }
+
+    /// The questions begin before the leader counts as lost, so that they do not delay the agents of an isolated control node.
+    async fn ask_voters(&self) {
+        loop {
+            tokio::time::sleep(SEND_INTERVAL / 2).await;
+            let begun = Instant::now();
+            if self.leader_contact_age() > LEADER_LOST_AFTER / 2 && !self.store.is_cut_off().await {
+                self.not_cut_off.send_replace(begun);
+            }
+        }
+    }
+
     /// Sends heartbeats to the leader until `stop`.
     pub async fn run(self, stop: CancellationToken) {
         let mut ticks = tokio::time::interval(SEND_INTERVAL);
@@ -172,12 +202,12 @@ impl HeartbeatForwarder {
         tokio::select! {
             () = stop.cancelled() => {}
             () = send_batches => {}
+            () = self.ask_voters() => {}
             () = self.connect_ahead() => {}
         }
     }
 
-    /// In a large cluster, a connection to a new leader would wait behind those of agents, until this control node ends its own
-    /// sessions too.
+    /// In a large cluster, a connection to a new leader can wait behind those of agents in the queue of its kernel.
     async fn connect_ahead(&self) {
         loop {
             tokio::time::sleep(CONNECT_INTERVAL).await;

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::audit::AuditRecorder;
 use super::auth::{LastUsedRecorder, LoginLimiter, Passwords};
-use super::limit::{CallerLimiter, CallerLimits};
+use super::limit::{Backlog, CallerLimiter, CallerLimits};
 use crate::metrics::Collector;
 use crate::rejection_metrics::RejectionMetrics;
 
@@ -52,6 +52,8 @@ pub struct AppParts {
     pub sessions: SessionRegistry,
     /// Reads the output of instances.
     pub logs: LogClient,
+    /// Delays the stop of instances while other programs read their addresses.
+    pub removals: Arc<ring_dispatcher::Removals>,
     /// Writes audit records of requests that commit no command.
     pub audit: Arc<AuditRecorder>,
     /// Records the last use of API tokens.
@@ -77,6 +79,8 @@ pub(super) struct AppData {
     pub(super) issuers: Issuers,
     pub(super) caller_limiter: CallerLimiter,
     pub(super) rejections: Arc<RejectionMetrics>,
+    reads: Backlog,
+    writes: Backlog,
 }
 
 /// The REST API state of one control node. Clones share the same data.
@@ -98,6 +102,8 @@ impl App {
             issuers: Issuers::default(),
             caller_limiter: callers,
             rejections: Arc::default(),
+            reads: Backlog::default(),
+            writes: Backlog::default(),
         };
         Self { inner: Arc::new(inner) }
     }
@@ -114,6 +120,14 @@ impl std::ops::Deref for App {
 impl App {
     pub(super) fn passwords(&self) -> &Passwords {
         &self.inner.passwords
+    }
+
+    pub(super) fn reads(&self) -> &Backlog {
+        &self.inner.reads
+    }
+
+    pub(super) fn writes(&self) -> &Backlog {
+        &self.inner.writes
     }
 
     pub(super) fn metrics(&self) -> &Collector {

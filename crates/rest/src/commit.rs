@@ -56,10 +56,15 @@ fn route(target: &Uri) -> &str {
 }
 
 impl App {
+    async fn propose(&self, request: RequestId, command: Command) -> Result<Committed> {
+        let _waiting = self.writes().enter();
+        Ok(telemetry::propose(&self.store, request, command).await?)
+    }
+
     /// Commits a command with its audit record. A rejection is an error.
     pub(super) async fn commit(&self, RequestContext(request, note): &RequestContext, command: Command) -> Result<Committed> {
         let audited = AuditedCommand { note: AuditContext::clone(note), command: Box::new(command) };
-        let done = telemetry::propose(&self.store, *request, Command::Audited(Box::new(audited))).await?;
+        let done = self.propose(*request, Command::Audited(Box::new(audited))).await?;
         match done.reply {
             Reply::Refused(refusal) => Err(refusal.into()),
             _ => Ok(done),
@@ -89,7 +94,7 @@ impl App {
     ) -> Result<Committed> {
         let note = |command| AuditedCommand { note: AuditContext::clone(&request.1), command: Box::new(command) };
         let first = Command::Audited(Box::new(note(build(state)?)));
-        let done = telemetry::propose(&self.store, request.0, first).await?;
+        let done = self.propose(request.0, first).await?;
         match done.reply {
             Reply::Refused(refusal) if refusal.code == RefusalCode::Stale => {
                 let again = RequestContext(request.derive_id("sealed-again"), request.1.clone());

@@ -48,6 +48,10 @@ fn wait_of(headers: &HeaderMap) -> Option<Duration> {
 }
 
 impl ConditionalRead {
+    pub(super) fn longest_wait(&self) -> Duration {
+        self.wait.unwrap_or_default()
+    }
+
     /// Replies with the result of `read` as soon as it differs from the `ETag` of the request. `topics` must cover all data that
     /// `read` uses.
     pub(super) async fn answer<T: Serialize>(
@@ -61,7 +65,7 @@ impl ConditionalRead {
         if self.wait.is_none() && self.known.is_none() {
             return Ok(axum::Json(read(&state, &caller)?).into_response());
         }
-        let end = Instant::now() + self.wait.unwrap_or_default();
+        let end = Instant::now() + self.longest_wait();
         let mut changes = app.notifier.subscribe(topics);
         // The subscription starts first, so no change is missed. The local state can be newer than the state of the request.
         let local = app.store.local_state();

@@ -74,6 +74,12 @@ impl ApiError {
         Self { retry_after: Some(after), limit: Some(limit), ..Self::new(ErrorCode::RequestTooMany, detail) }
     }
 
+    pub(super) fn overloaded(kind: &str) -> Self {
+        let detail =
+            format!("this control node gets more {kind} than it can finish, so it has not begun this request; try again in 1s");
+        Self { retry_after: Some(1), limit: Some(Limit::Backlog), ..Self::new(ErrorCode::ServerOverloaded, detail) }
+    }
+
     pub(super) fn invalid(violations: Vec<Violation>) -> Self {
         Self::from_problem(Problem::invalid(violations))
     }

@@ -21,10 +21,12 @@ pub(crate) enum Limit {
     Head,
     /// Failed logins.
     Login,
+    /// Requests of all callers that wait for the store.
+    Backlog,
 }
 
 impl Limit {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 9] = [
         Self::Requests,
         Self::Anonymous,
         Self::Streams,
@@ -33,6 +35,7 @@ impl Limit {
         Self::Body,
         Self::Head,
         Self::Login,
+        Self::Backlog,
     ];
 
     const fn as_str(self) -> &'static str {
@@ -45,6 +48,7 @@ impl Limit {
             Self::Body => "body",
             Self::Head => "head",
             Self::Login => "login",
+            Self::Backlog => "backlog",
         }
     }
 }
@@ -77,6 +81,6 @@ mod tests {
             (0..=n).for_each(|_| metrics.count(limit));
         }
         let counts: Vec<_> = metrics.by_limit().map(|(_, count)| count).collect();
-        assert_eq!(counts, [1, 2, 3, 4, 5, 6, 7, 8]);
+        assert_eq!(counts, [1, 2, 3, 4, 5, 6, 7, 8, 9]);
     }
 }

@@ -22,16 +22,24 @@ pub(super) struct StateView {
 
 impl StateView {
     pub(super) async fn for_request(app: &App, method: &Method, query: &str) -> Result<Self> {
-        if query::stale(query)? {
+        let (is_stale, is_read) = (query::stale(query)?, *method == Method::GET);
+        let has_room = if is_read { is_stale || app.reads().accepts() } else { app.writes().accepts() };
+        // Without a leader, the error has to name the missing control nodes.
+        let has_leader = !app.heartbeats.lost_leader();
+        if !has_room && has_leader {
+            return Err(ApiError::overloaded(if is_read { "reads" } else { "changes" }));
+        }
+        if is_stale {
             return Ok(Self { state: app.store.local_state(), age: Some(app.heartbeats.leader_contact_age()) });
         }
-        if *method != Method::GET && !app.heartbeats.lost_leader() {
+        if !is_read && has_leader {
             return Ok(Self { state: app.store.local_state(), age: None });
         }
         Self::current(app).await
     }
 
     pub(super) async fn current(app: &App) -> Result<Self> {
+        let _waiting = app.reads().enter();
         Ok(Self { state: app.store.read().await?, age: None })
     }
 

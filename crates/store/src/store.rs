@@ -141,6 +141,11 @@ impl Store {
         self.replica.status()
     }
 
+    /// Whether this member lacks a majority, or a leader that other voters have. It takes one second at most.
+    pub async fn is_cut_off(&self) -> bool {
+        self.replica.is_cut_off().await
+    }
+
     /// Asks all members, including learners, for the highest cluster version that they support. It takes one second at most.
     pub async fn member_versions(&self) -> Vec<MemberVersion> {
         self.replica.peers.member_versions(&self.replica.metrics()).await

@@ -269,6 +269,11 @@ impl RingNode {
         self.with(|process| process.wait_log(text, deadline))
     }
 
+    /// Returns the log of the current process.
+    pub fn log(&self) -> Result<String> {
+        self.with(Process::log)
+    }
+
     /// Returns the end of the log of the current process.
     pub fn tail(&self) -> String {
         self.with(|process| Ok(process.tail())).unwrap_or_default()

@@ -189,6 +189,8 @@ features! {
         /// The leader stores the transitions of problems, and the state keeps a timeline.
         Problems = "an alert or a silence";
         UnavailablePage = "unavailable_page";
+        /// Control nodes pace new sessions, and keep the open ones through an election.
+        SessionAdmission = "sessions that wait for their turn";
     }
 }
 

@@ -1,11 +1,14 @@
 //! Runs moves, backups, restores and scheduled snapshots on the leader. Agents read and write the data, and the state machine
 //! checks each step. `docs/design/0052-transfers.md` gives the reasons.
+//!
+//! Moves and updates both fetch images before their instances exist, so that loop is here too.
 
 // The futures of the store and of agent sessions have deeply nested types.
 #![recursion_limit = "256"]
 
 mod backups;
 mod cluster;
+mod images;
 mod leader;
 mod marks;
 mod moves;
@@ -16,6 +19,7 @@ mod stream;
 mod target_folders;
 
 pub use cluster::Cluster;
+pub use images::fetch_ahead;
 pub use leader::{IMPORT_REPORT_INTERVAL, run};
 pub use marks::keeps_marks;
 pub use repository::{BucketKeys, verify_target};

@@ -4,15 +4,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ring_ca::registry_credentials;
-use ring_proto::Wire as _;
 use ring_proto::agent::v1::NewData;
-use ring_proto::agent::v1::volume_stream::{self, Fetch, Work};
+use ring_proto::agent::v1::volume_stream::{self, Work};
 use ring_types::TransferPhase::{Final, Stopping, Succeeded};
 use ring_types::{FINAL_PASS, LIVE_PASS, NodeId, Span, VolumeNote};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::Result;
+use crate::images::fetch_request;
 use crate::run::Run;
 use crate::stream::{Event, Stream, new_data, old_data};
 
@@ -78,11 +77,8 @@ async fn fetch_images(run: &Run) -> Result<()> {
         let name = &deployment.spec.name;
         run.set_message(format!("prepares '{name}' on the destination"));
         let fetching = async {
-            let registry = registry_credentials::login(&run.cluster.secret, &state, deployment)?;
-            let images = ring_dispatcher::stored_images(&state, deployment)?;
-            let fetch =
-                Fetch { spec: Some(deployment.spec.to_wire()), image_digest: deployment.image_digest.clone(), registry, images };
-            Stream::open(&run.cluster, transfer.node, volume.clone(), Work::Fetch(fetch)).await?.finish().await
+            let request = fetch_request(&run.cluster, &state, deployment)?;
+            Stream::open(&run.cluster, transfer.node, volume.clone(), request).await?.finish().await
         };
         fetching.await.map_err(|error| format!("deployment '{name}' could not start after the move: {error}"))?;
     }

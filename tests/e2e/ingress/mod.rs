@@ -5,6 +5,7 @@ mod browser;
 mod canaries;
 mod certificates;
 mod dns_zones;
+mod early_stops;
 mod front_proxies;
 mod load;
 mod route_changes;

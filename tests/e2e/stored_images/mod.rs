@@ -1,5 +1,6 @@
 //! Tests images that a workstation pushes to the control nodes.
 
+mod early_fetch;
 mod local_tags;
 mod losses;
 mod relay;

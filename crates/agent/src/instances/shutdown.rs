@@ -1,4 +1,4 @@
-//! The instances as a shutdown of the host sees them.
+//! The stops of instances: a shutdown of the host, and the early end of shutdown delays.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,6 +30,14 @@ impl Instances {
     pub(crate) fn stop_for_shutdown(&self, instance: InstanceId) {
         if let Some(known) = self.state().entries.get(&instance) {
             known.mailbox.put(|update| (update.shutdown, update.recovered) = (Shutdown::Due, true));
+        }
+    }
+
+    /// Lets stopping instances stop at once, because they have no clients.
+    pub(crate) fn end_delays(&self, unused: impl Iterator<Item = InstanceId>) {
+        let state = self.state();
+        for known in unused.filter_map(|instance| state.entries.get(&instance)) {
+            known.mailbox.put(|update| update.is_unused = true);
         }
     }
 

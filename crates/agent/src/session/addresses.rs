@@ -13,6 +13,7 @@ pub(crate) struct Addresses {
     discovered: Vec<String>,
     /// Remaining addresses of the current round.
     round: Vec<String>,
+    last: Option<String>,
 }
 
 impl Addresses {
@@ -20,7 +21,7 @@ impl Addresses {
     pub(crate) fn load(dir: &Path, configured: &[String]) -> Self {
         let path = dir.join("control-nodes.json");
         let discovered = fs::read(&path).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
-        let mut addresses = Self { path, configured: configured.to_vec(), discovered, round: Vec::new() };
+        let mut addresses = Self { path, configured: configured.to_vec(), discovered, round: Vec::new(), last: None };
         // The first attempt uses the first configured address, which is usually the control node on the same host.
         addresses.round = addresses.all();
         addresses.round.reverse();
@@ -32,8 +33,11 @@ impl Addresses {
         if self.round.is_empty() {
             self.round = self.all();
             self.round.shuffle(&mut rand::rng());
+            // The control node that has just failed comes last, because a host without power costs a whole timeout.
+            self.round.sort_by_key(|address| self.last.as_ref() != Some(address));
         }
-        self.round.pop()
+        self.last = self.round.pop();
+        self.last.clone()
     }
 
     /// Stores the addresses from a control node. The next round uses them.
@@ -76,8 +80,8 @@ mod tests {
         assert_eq!(addresses.next().unwrap(), "a:1");
         addresses.learn(&texts(&["b:1", "c:1"]));
         let mut round: Vec<_> = (0..3).map(|_| addresses.next().unwrap()).collect();
-        round.sort();
-        assert_eq!(round, ["a:1", "b:1", "c:1"]);
+        round[..2].sort();
+        assert_eq!(round, ["b:1", "c:1", "a:1"], "the address of the ended session is the last one");
     }
 
     #[test]

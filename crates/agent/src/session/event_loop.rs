@@ -262,6 +262,9 @@ impl SessionLoop {
             }
             Some(Theirs::Network(update)) => self.update_network(update)?,
             Some(Theirs::Ingress(part)) => self.update_ingress(part)?,
+            Some(Theirs::Unused(unused)) => {
+                self.instances.end_delays(unused.instance_ids.iter().flat_map(|id| wire::instance(id)));
+            }
             Some(Theirs::Claim(reply)) => self.claim_answered(reply),
             Some(Theirs::Report(reply)) => self.report_answered(&reply),
             Some(Theirs::Leave(reply)) => self.context.drain_on_stop.handle_reply(reply),
@@ -341,7 +344,7 @@ impl SessionLoop {
     }
 
     fn heartbeat_answered(&mut self, reply: HeartbeatReply) {
-        if let Some(sent) = self.heartbeats.receive(reply, since_boot()) {
+        if let Some(sent) = self.heartbeats.receive(reply, since_boot()).filter(|_| !reply.no_leader) {
             self.context.last_heartbeat.record_answer(sent);
         }
     }

@@ -59,7 +59,7 @@ mod tests {
     #[test]
     fn heartbeats_are_omitted_only_after_all_answers() {
         let (mut heartbeats, at) = (Heartbeats::default(), Duration::from_millis);
-        let reply = |sequence| HeartbeatReply { sequence, may_skip: 2 };
+        let reply = |sequence| HeartbeatReply { sequence, may_skip: 2, no_leader: false };
         assert_eq!([0, 10, 20].map(|time| heartbeats.send(at(time)).sequence), [1, 2, 3]);
         assert_eq!(heartbeats.receive(reply(2), at(30)), Some(at(10)));
         assert_eq!(heartbeats.receive(reply(1), at(31)), None);

@@ -90,19 +90,25 @@ fn reply(stream: u64, answer: Result<answer::About, RequestError>) -> Message {
     })
 }
 
+/// None for a question that is neither about the cluster network nor about the ingress.
+async fn answer_for_network(context: &Arc<Context>, question: &Question) -> Option<Result<answer::About, String>> {
+    Some(match question.about.as_ref()? {
+        About::Tunnels(request) => tunnels(context, request.test).await,
+        About::CheckPaths(targets) => check_paths(context, targets.clone()).await,
+        About::Removal(removal) => {
+            super::removals::confirm(context, removal).await.map(|()| answer::About::Removal(wire::RemovalConfirmed {}))
+        }
+        About::Ingress(_) => context.ingress.status().await.map(|status| answer::About::Ingress(status.to_wire())),
+        _ => return None,
+    })
+}
+
 async fn answer(context: &Arc<Context>, instances: &Instances, agent_request: &Question) -> Result<answer::About, RequestError> {
     if let Some(result) = answer_for_volumes(context, agent_request).await {
         return result.map_err(|error| RequestError { error, not_found: false });
     }
-    if let Some(About::Tunnels(request)) = &agent_request.about {
-        return tunnels(context, request.test).await.map_err(|error| RequestError { error, not_found: false });
-    }
-    if let Some(About::CheckPaths(targets)) = &agent_request.about {
-        return check_paths(context, targets.clone()).await.map_err(|error| RequestError { error, not_found: false });
-    }
-    if let Some(About::Ingress(_)) = &agent_request.about {
-        let status = context.ingress.status().await.map_err(|error| RequestError { error, not_found: false })?;
-        return Ok(answer::About::Ingress(status.to_wire()));
+    if let Some(result) = answer_for_network(context, agent_request).await {
+        return result.map_err(|error| RequestError { error, not_found: false });
     }
     if let Some(About::Metrics(request)) = &agent_request.about {
         return Ok(answer::About::Metrics(crate::metrics::collect(context, instances, request).await));
@@ -141,6 +147,7 @@ async fn answer(context: &Arc<Context>, instances: &Instances, agent_request: &Q
             | About::Tunnels(_)
             | About::CheckPaths(_)
             | About::Ingress(_)
+            | About::Removal(_)
             | About::Metrics(_)
             | About::HostHistory(_)
             | About::Disks(_)

@@ -303,6 +303,7 @@ fn an_instance_runs_until_its_shutdown_delay_ends() {
     lingers(Some(48_001)).is("wait for 1");
     lingers(Some(48_000)).is("stop in 10s");
     lingers(None).is("stop in 10s");
+    lingers(Some(50_000)).with(|v| v.is_unused = true).is("stop in 10s");
     lingers(Some(50_000)).sees(ended()).is("write Exited code 7");
 }
 

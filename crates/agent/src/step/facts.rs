@@ -30,6 +30,8 @@ pub struct RunState {
     pub committed_state: Option<InstanceState>,
     /// When this run received the stop request, since the boot of the host.
     pub stop_requested_at: Option<Span>,
+    /// All nodes have confirmed that the stopping instance has no clients.
+    pub is_unused: bool,
     /// Latest result of the health checks.
     pub health: Option<Health>,
     /// Health in the last queued report.
@@ -269,8 +271,8 @@ impl InstanceFacts<'_> {
     /// Stops the instance after the shutdown delay, so that clients can leave first.
     pub(super) fn stop_after_delay(&self, grace: Span) -> Step {
         let delay = match self.desired {
-            Desired::Assigned(assignment) => assignment.shutdown_delay,
-            Desired::Unknown | Desired::Unassigned => Span::ZERO,
+            Desired::Assigned(assignment) if !self.run_state.is_unused => assignment.shutdown_delay,
+            _ => Span::ZERO,
         };
         let left = self
             .run_state

@@ -82,3 +82,15 @@ async fn a_second_agent_on_the_same_directory_is_refused() {
     let error = ring_agent::Ledger::open(host.dir.path(), crate::host::NODE).unwrap_err();
     assert!(matches!(error, ring_agent::LedgerError::InUse(_)), "{error}");
 }
+
+#[tokio::test]
+async fn a_session_without_a_leader_does_not_prevent_a_stop_on_disconnect() {
+    let spec = ring_types::Specification { stop_on_disconnect: Some(ring_types::Span::seconds(3)), ..job() };
+    let mut host = Host::of(spec).await;
+    host.start();
+    host.plane.wait("a session", |state| state.sessions > 0).await;
+    let instance = host.plane.assign(1);
+    host.plane.reaches(instance, InstanceState::Running).await;
+    host.plane.state().faults.no_leader = true;
+    host.plane.reaches(instance, InstanceState::Exited).await;
+}

@@ -55,6 +55,8 @@ pub(crate) struct Faults {
     pub(crate) closed: bool,
     /// Does not answer heartbeats.
     pub(crate) silent: bool,
+    /// Answers heartbeats as during an election.
+    pub(crate) no_leader: bool,
     /// Sends an outdated complete set in the next session.
     pub(crate) stale_complete_set: bool,
     /// Grants claims with this error about a secret.
@@ -402,7 +404,11 @@ impl Plane {
             Theirs::Heartbeat(beat) => {
                 let mut state = self.state();
                 state.heartbeats += 1;
-                (!state.faults.silent).then_some(Ours::Heartbeat(HeartbeatReply { sequence: beat.sequence, may_skip: 0 }))
+                (!state.faults.silent).then_some(Ours::Heartbeat(HeartbeatReply {
+                    sequence: beat.sequence,
+                    may_skip: 0,
+                    no_leader: state.faults.no_leader,
+                }))
             }
             Theirs::Claim(request) => self.claim(request).map(Ours::Claim),
             Theirs::Report(request) => self.report(request).map(Ours::Report),

@@ -96,6 +96,7 @@ pub struct Client {
     token: Option<Arc<str>>,
     source: Option<Arc<dyn TokenSource>>,
     traceparent: Option<Arc<str>>,
+    sends_no_traffic: bool,
     context_namespace: Option<Name>,
     timeouts: ClientTimeouts,
     tls: TlsSettings,
@@ -132,6 +133,7 @@ impl Client {
             token,
             source: None,
             traceparent: None,
+            sends_no_traffic: false,
             context_namespace: None,
             timeouts: patience,
             tls: trust,
@@ -149,6 +151,13 @@ impl Client {
     #[must_use]
     pub fn with_traceparent(mut self, traceparent: Option<&str>) -> Self {
         self.traceparent = traceparent.map(str::trim).filter(|text| is_header_value(text)).map(Into::into);
+        self
+    }
+
+    /// Sets or removes the header [`crate::SENDS_NO_TRAFFIC`] for all requests.
+    #[must_use]
+    pub fn sending_no_traffic(mut self, sends_no_traffic: bool) -> Self {
+        self.sends_no_traffic = sends_no_traffic;
         self
     }
 

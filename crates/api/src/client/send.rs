@@ -208,6 +208,9 @@ impl Client {
         if let Some(token) = self.token.as_deref().or(renewed.as_deref()) {
             builder = builder.bearer_auth(token);
         }
+        if self.sends_no_traffic {
+            builder = builder.header(crate::SENDS_NO_TRAFFIC, "true");
+        }
         if let Some(traceparent) = self.traceparent.as_deref() {
             builder = builder.header("traceparent", traceparent);
         }

@@ -15,9 +15,9 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 
-use super::HostTls;
 use super::explain::{explain, explain_rejection};
 use super::host::{client_builder, set_client_protocol};
+use super::{HostTls, Purpose};
 use crate::pki::{ExpectedMember, Fingerprint, PkiError, ServerTrust, ServerVerifier};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -55,12 +55,19 @@ pub enum DialError {
 #[derive(Clone, Debug)]
 pub struct Dialer {
     tls: Arc<HostTls>,
+    purpose: Purpose,
 }
 
 impl Dialer {
     /// Creates a dialer that uses the certificate in `tls`.
     pub fn new(tls: Arc<HostTls>) -> Self {
-        Self { tls }
+        Self { tls, purpose: Purpose::Other }
+    }
+
+    /// A dialer whose connections do not wait behind those of agents.
+    #[must_use]
+    pub fn with_purpose(&self, purpose: Purpose) -> Self {
+        Self { tls: self.tls.clone(), purpose }
     }
 
     /// Connects to the control node at `address`. The returned channel reconnects automatically.
@@ -68,8 +75,13 @@ impl Dialer {
     /// # Errors
     /// [`DialError`] when the first connection fails.
     pub async fn dial(&self, address: &str, expect: ExpectedMember) -> Result<Channel, DialError> {
-        let tls = self.tls.clone();
-        connect(address, move || tls.client(expect)).await
+        let Self { tls, purpose } = self.clone();
+        connect(address, move || {
+            let mut config = tls.client(expect)?;
+            config.alpn_protocols.extend(purpose.protocol().map(<[u8]>::to_vec));
+            Ok(config)
+        })
+        .await
     }
 }
 
@@ -124,8 +136,14 @@ async fn open(address: Arc<str>, config: ClientConfig) -> Result<TrustedStream, 
         let tcp = TcpStream::connect(&*address).await.map_err(unreachable)?;
         tcp.set_nodelay(true).map_err(unreachable)?;
         let name = ServerName::IpAddress(std::net::Ipv4Addr::UNSPECIFIED.into());
-        let untrusted = |e: io::Error| DialError::Untrusted { address: address.to_string(), why: explain(&e) };
-        let inner = TlsConnector::from(Arc::new(config)).connect(name, tcp).await.map_err(untrusted)?;
+        let failed = |e: io::Error| match e.kind() {
+            io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => DialError::Unreachable {
+                address: address.to_string(),
+                why: "it closed the connection, as a busy or stopping control node does".to_owned(),
+            },
+            _ => DialError::Untrusted { address: address.to_string(), why: explain(&e) },
+        };
+        let inner = TlsConnector::from(Arc::new(config)).connect(name, tcp).await.map_err(failed)?;
         Ok(TrustedStream { inner, address: address.clone() })
     };
     let late = || DialError::Unreachable { address: address.to_string(), why: "no answer in time".to_owned() };

@@ -1,5 +1,6 @@
-//! Limits for one caller: requests per second and concurrent streams.
+//! Limits for one caller, and for the requests of all callers that wait for the store.
 
+mod backlog;
 mod request_rate;
 mod streams;
 
@@ -9,6 +10,7 @@ use ring_types::TokenId;
 
 use crate::client_subnet::ClientSubnet;
 use crate::rate_limit::{Rate, RateLimiter};
+pub(crate) use backlog::Backlog;
 pub(super) use request_rate::{check_rate, record_limit, token_of};
 use streams::StreamLimiter;
 pub(crate) use streams::StreamPermit;

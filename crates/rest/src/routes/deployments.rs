@@ -63,9 +63,13 @@ async fn list_deployments(
     caller: Caller,
     view: StateView,
     conditional: ConditionalRead,
+    headers: axum::http::HeaderMap,
     Query(query): Query,
 ) -> Result<Response> {
     let filter = DeploymentQuery::parse(&query)?;
+    if !headers.contains_key(ring_api::SENDS_NO_TRAFFIC) && filter.kind != Some(ring_types::Kind::Job) {
+        app.removals.readers.record(filter.name.as_deref(), conditional.longest_wait());
+    }
     let namespaces: Option<Vec<_>> = filter.namespaces.iter().map(|name| Name::new(name).ok().map(Topic::Namespace)).collect();
     let topics = namespaces.filter(|namespaces| !namespaces.is_empty()).unwrap_or_else(|| vec![Topic::AllDeployments]);
     let read = |state: &State, caller: &Caller| {

@@ -3,72 +3,45 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use ring_blobs::{BlobApi, Blobs, Disk};
 use ring_ca::pki::{CertificateIssuer, HostFiles, HostRecord, IssueError, MemberRecord, PkiError, SecretKey};
-use ring_ca::tls::{Dialer, HostTls, accept, run_renewal};
+use ring_ca::tls::{Dialer, HostTls, Purpose, Runtimes, accept, run_renewal};
 use ring_controller::{ControllerOptions, Controllers, Heartbeats};
 use ring_dispatcher::{
     AgentApi, AgentClient, ChangeNotifier, ClaimWindow, ControlApi, ExecClient, ForeignReports, HeartbeatForwarder, LogClient,
-    PeerAuthorizer, Peers, SessionContext, SessionRegistry,
+    PeerAuthorizer, Peers, Removals, SessionContext, SessionRegistry,
 };
 use ring_proto::agent::v1::agent_service_server::AgentServiceServer;
 use ring_proto::cluster::v1::cluster_service_server::ClusterServiceServer;
 use ring_proto::cluster::v1::control_service_server::ControlServiceServer;
 use ring_proto::cluster::v1::join_service_server::JoinServiceServer;
 use ring_rest::{ApiListener, ApiNotice, App, AppParts, AuditRecorder, HttpServer, LastUsedRecorder};
-use ring_store::{PeerConnector, Store};
+use ring_store::{PeerConnector, Store, StoreError};
 use ring_webhooks::HttpDeliverer;
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::TcpListener;
+use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
 use tonic::service::interceptor::InterceptedService;
-use tonic::transport::Server;
 
 use super::address_file::store_addresses;
+use super::cluster_port::{self, DRAIN_TIMEOUT, wait_for_drain};
 use super::heartbeat_sink::ControllerHeartbeats;
 use super::host::Settings;
 use super::leadership::release_leadership;
+use super::ports::Ports;
 use super::raft_connector::RaftConnector;
 use super::rekeyer::KeyringRekeyer;
 use super::removal_watch::RemovalWatch;
 use super::renewal::LocalSigner;
 use super::rotation::MemberRotation;
+use super::threads::Threads;
 use super::{AgentHost, NodeError};
 use super::{dashboard, peer_discovery, promotion};
 use crate::services::{ClusterApi, EnrolError, HostEnroller, JoinApi};
-
-/// Longest wait for open requests when the control node stops.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// All agents of a failed control node connect at once. With a full queue, the kernel ignores handshakes, as a failed host does.
-const BACKLOG: u32 = 16_384;
-/// Interval and timeout of keepalive messages, which detect dead connections.
-const KEEP_ALIVE: Duration = Duration::from_secs(5);
-/// The windows have room for a snapshot chunk or a batch of log entries from one peer.
-const STREAM_WINDOW: u32 = 2 << 20;
-const CONNECTION_WINDOW: u32 = 8 << 20;
-
-/// The bound ports of a control node. They are bound first, so that a used port causes no other changes.
-pub(super) struct Ports {
-    cluster: TcpListener,
-    api: TcpListener,
-}
-
-impl Ports {
-    pub(super) fn bind(cluster: SocketAddr, api: SocketAddr) -> Result<Self, NodeError> {
-        let bind = |address| listen(address).map_err(|source| NodeError::Listen { address, source });
-        Ok(Self { cluster: bind(cluster)?, api: bind(api)? })
-    }
-}
-
-fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    socket.listen(BACKLOG)
-}
 
 /// The identity, keys and settings from which a control node is built.
 pub(super) struct ControlNodeBuilder {
@@ -78,16 +51,28 @@ pub(super) struct ControlNodeBuilder {
     tls: Arc<HostTls>,
     dialer: Dialer,
     settings: Settings,
+    threads: Threads,
 }
 
 impl ControlNodeBuilder {
-    pub(super) fn new(record: HostRecord, files: HostFiles, secret: SecretKey, tls: HostTls, settings: Settings) -> Self {
-        let tls = Arc::new(tls);
-        Self { record, files, secret, dialer: Dialer::new(tls.clone()), tls, settings }
+    pub(super) fn new(
+        record: HostRecord,
+        files: HostFiles,
+        secret: SecretKey,
+        tls: HostTls,
+        settings: Settings,
+    ) -> Result<Self, NodeError> {
+        let (tls, threads) = (Arc::new(tls), Threads::start().map_err(NodeError::Threads)?);
+        Ok(Self { record, files, secret, dialer: Dialer::new(tls.clone()), tls, settings, threads })
     }
 
-    pub(super) fn connector(&self) -> Arc<dyn PeerConnector> {
-        Arc::new(RaftConnector(self.dialer.clone()))
+    /// Opens the store on the thread of Raft.
+    pub(super) async fn open_store<F>(&self, open: impl FnOnce(Arc<dyn PeerConnector>) -> F) -> Result<Store, StoreError>
+    where
+        F: Future<Output = Result<Store, StoreError>> + Send + 'static,
+    {
+        let raft = &self.threads.raft;
+        raft.run(open(Arc::new(RaftConnector { dialer: self.dialer.clone(), runtime: raft.handle.clone() }))).await
     }
 
     pub(super) fn certificate_issuer(&self) -> CertificateIssuer {
@@ -106,13 +91,14 @@ impl ControlNodeBuilder {
         let disk = Disk::open(self.files.data_dir(), self.settings.blobs.clone())?;
         let stop = CancellationToken::new();
         let received_heartbeats = Heartbeats::new();
-        let peers = Peers::new(store.clone(), self.dialer.clone());
+        let peers = Peers::new(store.clone(), self.dialer.with_purpose(Purpose::Member));
         let heartbeats =
             HeartbeatForwarder::new(store.clone(), peers.clone(), Arc::new(ControllerHeartbeats(received_heartbeats.clone())));
         let sessions = SessionRegistry::default();
         let notifier = ChangeNotifier::start(&store);
         let components = Components {
             blobs: Blobs::new(disk, store.clone(), peers.clone(), stop.clone()),
+            removals: Arc::new(Removals::new(store.clone(), sessions.clone(), peers.clone())),
             store: store.clone(),
             notifier,
             member: member.clone(),
@@ -123,7 +109,7 @@ impl ControlNodeBuilder {
             foreign_reports: Arc::default(),
         };
         let mut tasks = JoinSet::new();
-        self.serve_cluster(&components, ports.cluster, &mut tasks);
+        self.serve_cluster(&components, ports.cluster, &mut tasks)?;
         let api = ports.api.local_addr().map_err(|source| NodeError::Listen { address: member.api_listen, source })?;
         let api_listener = ApiListener::open(&self.settings.api, &member, api, &self.tls).map_err(NodeError::ApiCertificate)?;
         self.serve_api(&components, ports.api, &api_listener, &mut tasks);
@@ -133,18 +119,13 @@ impl ControlNodeBuilder {
         let deliverer = Arc::new(HttpDeliverer::new(self.secret.clone(), self.settings.webhooks.clone()));
         let options = ControllerOptions { rollout_deadline: self.settings.rollout_deadline, ..self.settings.controllers.clone() };
         let controllers = Controllers::start(store.clone(), received_heartbeats, rekeyer, deliverer, options);
-        let certificates = ring_acme::run(store.clone(), self.secret.clone());
-        tasks.spawn(run_until_stopped(certificates, stop.clone(), "the ACME client"));
-        let transfers =
-            ring_volumes::Cluster::new(&store, &components.sessions, &components.peers, &self.secret, components.blobs.clone());
-        tasks.spawn(run_until_stopped(ring_volumes::run(transfers, self.files.data_dir().into()), stop.clone(), "the transfers"));
-        tasks.spawn(run_until_stopped(components.blobs.maintain(), stop.clone(), "the image store"));
-        let words = api_listener.notice(&member);
+        self.spawn_leader_work(&components, &mut tasks);
+        let api_notice = api_listener.notice(&member);
         tracing::info!(
-            member = %member.id, cluster = %self.record.cluster, address = %member.address, %api, scheme = words.scheme,
+            member = %member.id, cluster = %self.record.cluster, address = %member.address, %api, scheme = api_notice.scheme,
             "control node started"
         );
-        if words.exposed {
+        if api_notice.exposed {
             tracing::warn!(%api, "{}", ApiNotice::PLAIN_HTTP_WARNING);
         }
         let agent = AgentHost::from_record(
@@ -155,7 +136,32 @@ impl ControlNodeBuilder {
             watch::Sender::default(),
         );
         let data_dir = self.files.data_dir().to_owned();
-        Ok(ControlNode { store, member, removed, controllers, tasks, stop, agent, api, api_notice: words, data_dir })
+        Ok(ControlNode {
+            store,
+            member,
+            removed,
+            controllers,
+            tasks,
+            stop,
+            agent,
+            api,
+            api_notice,
+            data_dir,
+            _threads: self.threads,
+        })
+    }
+
+    /// Starts the components that act beside the controllers while this control node leads.
+    fn spawn_leader_work(&self, components: &Components, tasks: &mut JoinSet<&'static str>) {
+        let Components { store, stop, .. } = components;
+        let certificates = ring_acme::run(store.clone(), self.secret.clone());
+        tasks.spawn(run_until_stopped(certificates, stop.clone(), "the ACME client"));
+        let transfers =
+            ring_volumes::Cluster::new(store, &components.sessions, &components.peers, &self.secret, components.blobs.clone());
+        let images = ring_volumes::fetch_ahead(transfers.clone(), components.notifier.clone());
+        tasks.spawn(run_until_stopped(images, stop.clone(), "the early fetches of images"));
+        tasks.spawn(run_until_stopped(ring_volumes::run(transfers, self.files.data_dir().into()), stop.clone(), "the transfers"));
+        tasks.spawn(run_until_stopped(components.blobs.clone().maintain(), stop.clone(), "the image store"));
     }
 
     /// Checks the secret key at the start. The wrong key would otherwise cause an error only when a secret is needed or a host
@@ -177,7 +183,12 @@ impl ControlNodeBuilder {
         std::iter::once(member.address.clone()).chain(others).collect()
     }
 
-    fn serve_cluster(&self, components: &Components, listener: TcpListener, tasks: &mut JoinSet<&'static str>) {
+    fn serve_cluster(
+        &self,
+        components: &Components,
+        listener: TcpListener,
+        tasks: &mut JoinSet<&'static str>,
+    ) -> Result<(), NodeError> {
         let guard = PeerAuthorizer::new(self.record.cluster, components.store.clone());
         let session = Arc::new(SessionContext {
             store: components.store.clone(),
@@ -188,18 +199,23 @@ impl ControlNodeBuilder {
             heartbeats: components.heartbeats.clone(),
             sessions: components.sessions.clone(),
             agents: AgentClient::new(components.sessions.clone(), components.peers.clone()),
+            removals: components.removals.clone(),
+            registrations: SessionContext::registration_turns(),
             peer_auth: guard.clone(),
             stop: components.stop.clone(),
             foreign_reports: components.foreign_reports.clone(),
         });
-        let control =
-            ControlApi::new(guard.clone(), components.store.clone(), components.heartbeats.clone(), components.sessions.clone());
+        let control = ControlApi::new(
+            guard.clone(),
+            components.store.clone(),
+            components.heartbeats.clone(),
+            components.sessions.clone(),
+            components.removals.clone(),
+        );
         let (blobs, peer_blobs) = BlobApi::services(components.blobs.clone(), guard.clone());
-        let server = Server::builder()
-            .http2_keepalive_interval(Some(KEEP_ALIVE))
-            .http2_keepalive_timeout(Some(KEEP_ALIVE))
-            .initial_stream_window_size(STREAM_WINDOW)
-            .initial_connection_window_size(CONNECTION_WINDOW)
+        let raft = Routes::new(InterceptedService::new(components.store.raft_service(), guard.member_interceptor()));
+        let all = raft
+            .clone()
             .add_service(JoinServiceServer::new(JoinApi::new(self.host_enroller(&components.store), self.record.cluster)))
             .add_service(ClusterServiceServer::new(ClusterApi::new(
                 guard.clone(),
@@ -209,20 +225,12 @@ impl ControlNodeBuilder {
             .add_service(ControlServiceServer::new(control))
             .add_service(AgentServiceServer::new(AgentApi::new(session)))
             .add_service(blobs)
-            .add_service(peer_blobs)
-            .add_service(InterceptedService::new(components.store.raft_service(), guard.member_interceptor()));
-        let (incoming, stop) = (accept(listener, self.tls.clone()), components.stop.clone());
-        tasks.spawn(async move {
-            // Peers never close their connections. Open requests get some time, then the connections are closed.
-            let serving = server.serve_with_incoming_shutdown(incoming, stop.clone().cancelled_owned());
-            tokio::select! {
-                result = serving => if let Err(error) = result {
-                    tracing::error!("the cluster port failed: {error}");
-                },
-                () = wait_after_stop(&stop, DRAIN_TIMEOUT) => {}
-            }
-            "the server of the cluster port"
-        });
+            .add_service(peer_blobs);
+        let (threads, stop) = (&self.threads, &components.stop);
+        let runtimes = Runtimes { raft: threads.raft.handle.clone(), others: Handle::current() };
+        let incoming = accept(listener, self.tls.clone(), &threads.handshakes.handle, runtimes).map_err(NodeError::Threads)?;
+        cluster_port::serve(incoming, (raft, all), &threads.raft.handle, stop, tasks);
+        Ok(())
     }
 
     fn serve_api(
@@ -253,6 +261,7 @@ impl ControlNodeBuilder {
             logs: LogClient::new(components.sessions.clone(), components.peers.clone()),
             agents: AgentClient::new(components.sessions.clone(), components.peers.clone()),
             execs: ExecClient::new(components.sessions.clone(), components.peers.clone()),
+            removals: components.removals.clone(),
             audit: audit.clone(),
             last_used: uses.clone(),
             stop: components.stop.clone(),
@@ -274,7 +283,7 @@ impl ControlNodeBuilder {
         tasks.spawn(async move {
             tokio::select! {
                 _ = serving => {}
-                () = wait_after_stop(&stop, DRAIN_TIMEOUT) => {}
+                () = wait_for_drain(&stop) => {}
             }
             served.cancel();
             "the server of the REST API"
@@ -384,12 +393,6 @@ async fn run_until_stopped(part: impl Future<Output = ()> + Send, stop: Cancella
     name
 }
 
-/// Waits until `stop` is cancelled, and then for `time`.
-async fn wait_after_stop(stop: &CancellationToken, time: Duration) {
-    stop.cancelled().await;
-    tokio::time::sleep(time).await;
-}
-
 /// The components that several tasks share.
 struct Components {
     blobs: Blobs,
@@ -399,6 +402,7 @@ struct Components {
     peers: Peers,
     heartbeats: HeartbeatForwarder,
     sessions: SessionRegistry,
+    removals: Arc<Removals>,
     stop: CancellationToken,
     foreign_reports: Arc<ForeignReports>,
 }
@@ -415,6 +419,7 @@ pub struct ControlNode {
     api: SocketAddr,
     api_notice: ApiNotice,
     data_dir: PathBuf,
+    _threads: Threads,
 }
 
 impl ControlNode {

@@ -16,6 +16,9 @@ pub enum NodeError {
     /// The directory of stored images is unreadable.
     #[error(transparent)]
     Images(#[from] ring_blobs::Error),
+    /// The threads of Raft and of the cluster port cannot start.
+    #[error("cannot start the threads of the control node: {0}; check the limits for processes and open files")]
+    Threads(std::io::Error),
     /// The data directory already belongs to a cluster.
     #[error("{} already belongs to a cluster (as '{name}'): start the host with `ring server start` or `ring agent start`, or use another --data-dir", dir.display())]
     AlreadyJoined {

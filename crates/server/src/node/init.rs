@@ -18,9 +18,10 @@ use ring_types::{ClusterId, ClusterIncarnation, KeyId, MemberId, Name, NodeId, R
 use uuid::Uuid;
 use zeroize::Zeroizing;
 
-use super::control_node::{ControlNodeBuilder, Ports};
+use super::control_node::ControlNodeBuilder;
 use super::copy_check::record_start;
 use super::host::{Settings, api_address, api_listen, cluster_listen, resolve_name, store_dir};
+use super::ports::Ports;
 use super::replacement::set_foreign_ledger_aside;
 use super::{ControlNode, NodeError};
 use crate::services::EnrolError;
@@ -109,10 +110,10 @@ async fn create<T>(
     let bootstrap = create_authority(&options, &files, &record, &secret)?;
     let (bootstrap, password) = set_admin_password(bootstrap, options.admin_password.clone())?;
     let tls = HostTls::load(&files)?;
-    let builder = ControlNodeBuilder::new(record.clone(), files.clone(), secret, tls, options.settings.clone());
+    let builder = ControlNodeBuilder::new(record.clone(), files.clone(), secret, tls, options.settings.clone())?;
     let mut config = store_config(&options.data_dir, &record);
     (config.timing, config.compaction) = (options.settings.timing, options.settings.compaction);
-    let store = Store::create(config, builder.connector(), Command::Bootstrap(bootstrap)).await?;
+    let store = builder.open_store(|connector| Store::create(config, connector, Command::Bootstrap(bootstrap))).await?;
     if let Some(plan) = options.address_plan {
         commit(&store, ids::random_request_id(), Command::ConfigureNetwork { enabled: true, plan: Some(plan) }).await?;
     }

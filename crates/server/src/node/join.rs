@@ -15,8 +15,8 @@ use tonic::Code;
 use uuid::Uuid;
 
 use super::NodeError;
-use super::control_node::Ports;
 use super::host::{api_address, api_listen, cluster_listen, resolve_name, route_address};
+use super::ports::Ports;
 use super::replacement::{Replacement, set_foreign_ledger_aside};
 
 /// Longest wait for the answer of one control node. It includes an election.

@@ -5,6 +5,7 @@
 
 mod address_file;
 mod agent_host;
+mod cluster_port;
 mod control_node;
 mod copy_check;
 mod dashboard;
@@ -16,6 +17,7 @@ mod join;
 mod leadership;
 mod password_reset;
 mod peer_discovery;
+mod ports;
 mod promotion;
 mod raft_connector;
 mod recovery;
@@ -26,6 +28,7 @@ mod replacement;
 mod restore;
 mod rotation;
 mod start;
+mod threads;
 
 pub use crate::services::EnrolError;
 pub use agent_host::AgentHost;

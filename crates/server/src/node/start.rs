@@ -8,10 +8,11 @@ use ring_ca::pki::{HostFiles, HostRecord, MemberRecord};
 use ring_ca::tls::{Dialer, HostTls};
 use ring_store::Store;
 
-use super::control_node::{ControlNodeBuilder, Ports};
+use super::control_node::ControlNodeBuilder;
 use super::copy_check::{CopyCheck, Place, move_node, record_start};
 use super::host::{Settings, api_address, cluster_listen, secret_key};
 use super::init::store_config;
+use super::ports::Ports;
 use super::{ControlNode, NodeError};
 
 /// Settings that can differ between two starts.
@@ -62,10 +63,10 @@ impl ControlNode {
         let ports = Ports::bind(cluster_listen(advertise), member.api_listen)?;
         let secret = secret_key(&files, &options.settings)?;
         let builder =
-            ControlNodeBuilder::new(record.clone(), files.clone(), secret, HostTls::load(&files)?, options.settings.clone());
+            ControlNodeBuilder::new(record.clone(), files.clone(), secret, HostTls::load(&files)?, options.settings.clone())?;
         let mut config = store_config(&options.data_dir, &record);
         (config.timing, config.compaction) = (options.settings.timing, options.settings.compaction);
-        let store = Store::open(config, builder.connector()).await?;
+        let store = builder.open_store(|connector| Store::open(config, connector)).await?;
         let mut node = builder.start(store.clone(), ports)?;
         match place {
             Place::SameMachine => record_start(&files),

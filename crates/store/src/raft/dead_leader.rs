@@ -58,7 +58,7 @@ impl LeaderContact {
         *self.failed_term.lock() = None;
     }
 
-    fn last_message(&self) -> Instant {
+    pub(crate) fn last_message(&self) -> Instant {
         *self.last_message.lock()
     }
 
@@ -178,7 +178,7 @@ impl Replica {
         let last_log = self.raft.data_metrics().borrow_watched().last_log;
         let blocked_term = *self.leader_contact.blocked_term.lock();
         let failed_term = blocked_term.max(*self.leader_contact.failed_term.lock());
-        wire::VoterStatus { failed_term, last_log: last_log.as_ref().map(log_id_to) }
+        wire::VoterStatus { failed_term, last_log: last_log.as_ref().map(log_id_to), leader: self.heard_leader() }
     }
 
     /// Starts an election when a majority agrees and the better candidates have had their time.
@@ -223,7 +223,7 @@ mod tests {
     use super::*;
 
     fn voter(id: u64, failed_term: Option<u64>, index: u64) -> (u64, wire::VoterStatus) {
-        (id, wire::VoterStatus { failed_term, last_log: Some(wire::LogId { term: 7, index }) })
+        (id, wire::VoterStatus { failed_term, last_log: Some(wire::LogId { term: 7, index }), leader: None })
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 pub(crate) mod codec;
 pub(crate) mod dead_leader;
+mod isolation;
 #[cfg(test)]
 mod malformed_input_tests;
 pub(crate) mod members;

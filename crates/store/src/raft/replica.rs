@@ -254,7 +254,7 @@ impl Replica {
 }
 
 /// Time since a quorum last confirmed this leader. A single voter is its own quorum.
-fn quorum_ack_age(metrics: &Metrics) -> Option<Duration> {
+pub(crate) fn quorum_ack_age(metrics: &Metrics) -> Option<Duration> {
     let alone = metrics.membership_config.voter_ids().eq([metrics.id]);
     if alone && metrics.current_leader == Some(metrics.id) {
         return Some(Duration::ZERO);

@@ -44,8 +44,8 @@ table! {
         "With `stop_first`, the old instance of a slot ends before the new one starts. Slots with data always stop first.", order;
     "deadline": DURATION, "the setting of the control node, `10m`",
         "The update fails if no further instance becomes ready within this time plus `start_period`.", deadline;
-    "stop_delay": DURATION, "`2s`",
-        "Time between the removal of an instance from routes and names, and its SIGTERM. At most `5m`.", stop_delay;
+    "stop_delay": DURATION, "until it has no clients, up to `2s`",
+        "Fixed time between the removal of an instance from routes and names, and its SIGTERM. At most `5m`.", stop_delay;
     "canary": CANARY.shape(), "none", "The update continues only after a trial of the new version.", canary, since Canaries;
 }
 

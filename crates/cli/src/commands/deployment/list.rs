@@ -50,6 +50,8 @@ pub(crate) async fn run(client: &Client, args: List) -> Result<Reply, CliError> 
         all.sort_by_key(|one| (one.deployment.created_at, one.deployment.id));
         all
     };
+    // A script can configure a proxy with this output.
+    let client = &client.clone().sending_no_traffic(!args.output.format().is_for_programs());
     if args.output.watch {
         let mut seen = Seen::default();
         let next =

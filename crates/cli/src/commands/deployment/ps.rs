@@ -35,6 +35,8 @@ pub(crate) async fn run(client: &Client, args: Ps) -> Result<Reply, CliError> {
     let Ps { all, namespaces, all_namespaces, output } = args;
     let namespaces = if all_namespaces { Vec::new() } else { namespaces };
     let query = DeploymentQuery { namespaces, ..Default::default() };
+    // A script can configure a proxy with this output.
+    let client = &client.clone().sending_no_traffic(!output.format().is_for_programs());
     if output.watch {
         let mut seen = Seen::default();
         let next = async || {
