@@ -13,8 +13,8 @@ use ring_benches::machine::Machine;
 use ring_benches::table::Table;
 use ring_benches::year::{self, YearOptions};
 use ring_benches::{
-    etcd::Etcd, failover, history, images, ingress, jobs, logins, memory, network, out, search, services, setup, start, swarm,
-    volumes,
+    etcd::Etcd, failover, history, images, ingress, jobs, logins, memory, network, out, overload, search, services, setup, start,
+    swarm, volumes,
 };
 use tokio::runtime::Runtime;
 
@@ -40,6 +40,8 @@ enum Figure {
     Logins,
     /// Throughput with many agents
     Fleet,
+    /// Throughput, refusals and elections at ten times the load that the cluster can commit
+    Overload,
     /// Costs of a parallel job for each index, and its results after killed agents and leaders
     Indexes,
     /// Latencies, restart time, snapshot, memory and disk in the first and the last tenth of a year of use
@@ -50,6 +52,8 @@ enum Figure {
     Network,
     /// The ingress, compared with nginx, HAProxy and Caddy (needs root)
     Ingress,
+    /// Time from a changed line to the new version, compared with `docker compose up` (needs root, Compose and HAProxy)
+    Deploy,
     /// A rolling update under load, compared with Docker Swarm (needs root and HAProxy)
     Update,
     /// Costs of canary weights, and the time until a bad version loses its traffic, compared with Docker Swarm (needs the same)
@@ -102,13 +106,13 @@ struct Arguments {
     #[arg(long, default_value_t = 30)]
     starts: usize,
     /// Numbers of simulated agents
-    #[arg(long, value_delimiter = ',', default_value = "50,2000,10000")]
+    #[arg(long, value_delimiter = ',', default_value = "200,2000,10000")]
     agents: Vec<usize>,
     /// Numbers of simulated agents with a round trip of 20 ms between all hosts (needs root); 0 omits them
     #[arg(long, value_delimiter = ',', default_value = "2000")]
     distant_agents: Vec<usize>,
-    /// Number of instances that the simulated agents start
-    #[arg(long, default_value_t = 20_000)]
+    /// Number of instances that each simulated agent starts
+    #[arg(long, default_value_t = 10)]
     instances: usize,
     /// Number of jobs that the simulated agents run
     #[arg(long, default_value_t = 5_000)]
@@ -220,6 +224,8 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
         Figure::Network => network::measure(arguments.rounds)?,
         Figure::Ingress => ingress::measure(&arguments.proxies, &arguments.traffic, arguments.rounds)?.into_iter().collect(),
         Figure::Fleet => vec![fleet::measure(runtime, &fleet_options(arguments))?],
+        Figure::Overload => vec![overload::measure(runtime, commit_options(arguments).durations, arguments.rounds)?],
+        Figure::Deploy => services::compose::measure(arguments.rounds)?.into_iter().collect(),
         Figure::Indexes => fleet::indexes::measure(runtime)?,
         Figure::Year => {
             let &Arguments { releases, runs, restarts, .. } = arguments;
@@ -238,7 +244,7 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
 
 fn service_options(arguments: &Arguments) -> services::Options {
     let &Arguments { replicas, parallelism, rate, rounds, .. } = arguments;
-    services::Options { replicas, parallelism, rate, rounds, stop_delay: "2s", has_http_check: false }
+    services::Options { replicas, parallelism, rate, rounds, has_http_check: false }
 }
 
 fn fleet_options(arguments: &Arguments) -> FleetOptions {

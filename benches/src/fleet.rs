@@ -36,7 +36,7 @@ const DEADLINE: Duration = Duration::from_mins(5);
 /// A longer recovery from a killed leader counts as infinite. That is a result, so the other values of the round remain valid.
 const RECOVERY: Duration = Duration::from_mins(1);
 /// Pause between two requests for the progress.
-const PAUSE: Duration = Duration::from_millis(100);
+const PAUSE: Duration = Duration::from_millis(20);
 /// Round trip between all hosts of a cluster with distant agents.
 const ROUND_TRIP: Duration = Duration::from_millis(20);
 const AGENT_HOST: &str = "agents";
@@ -52,7 +52,7 @@ pub struct FleetOptions {
     pub agents: Vec<usize>,
     /// The same, for clusters with a delay between all hosts.
     pub distant_agents: Vec<usize>,
-    /// Number of worker instances.
+    /// Number of worker instances for each agent.
     pub instances: usize,
     /// Number of jobs.
     pub jobs: usize,
@@ -142,15 +142,16 @@ struct Readings(Vec<Reading>);
 
 impl Run<'_, AgentProcesses> {
     fn throughput(&mut self, count: usize, options: &FleetOptions) -> Result<Vec<Figure>> {
-        let workers: Vec<Value> = (0..options.instances.div_ceil(REPLICAS))
-            .map(|number| deployment(&format!("worker-{number}"), "worker", REPLICAS.min(options.instances - number * REPLICAS)))
+        let instances = options.instances * count;
+        let workers: Vec<Value> = (0..instances.div_ceil(REPLICAS))
+            .map(|number| deployment(&format!("worker-{number}"), "worker", REPLICAS.min(instances - number * REPLICAS)))
             .collect();
-        out::progress(&format!("{count} agents: starting {} instances", options.instances));
+        out::progress(&format!("{count} agents: starting {instances} instances"));
         let first_entry = self.log_entries()?;
         let (begin, before, agents) = (Instant::now(), self.readings()?, Reading::now(&self.fleet.pids())?);
         self.apply(&workers)?;
-        self.wait_for_count("ring_instances", "running", options.instances)?;
-        let rate = options.instances as f64 / begin.elapsed().as_secs_f64();
+        self.wait_for_count("ring_instances", "running", instances)?;
+        let rate = instances as f64 / begin.elapsed().as_secs_f64();
         let (cpu, agents) = (self.used_since(&before)?, Reading::now(&self.fleet.pids())?.since(&agents));
         out::progress(&format!("{count} agents: {rate:.0} instances/s"));
         let middle_entry = self.log_entries()?;
@@ -164,11 +165,11 @@ impl Run<'_, AgentProcesses> {
         self.wait_for_count("ring_deployments", "completed", options.jobs)?;
         let jobs = options.jobs as f64 / begin.elapsed().as_secs_f64();
         out::progress(&format!("{count} agents: {jobs:.0} jobs/s"));
-        let each = |seconds: f64| seconds * 1e6 / options.instances as f64;
+        let each = |seconds: f64| seconds * 1e6 / instances as f64;
         Ok(vec![
             ("instances/s", rate),
             ("jobs/s", jobs),
-            ("log entries per 1,000 instances", (middle_entry - first_entry) * 1e3 / options.instances as f64),
+            ("log entries per 1,000 instances", (middle_entry - first_entry) * 1e3 / instances as f64),
             ("log entries per 1,000 jobs", (self.log_entries()? - middle_entry) * 1e3 / options.jobs as f64),
             ("CPU per instance: leader, µs", each(cpu.leader)),
             ("CPU per instance: each follower, µs", each(cpu.follower)),

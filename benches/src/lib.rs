@@ -20,6 +20,7 @@ pub mod machine;
 pub mod memory;
 pub mod network;
 pub mod out;
+pub mod overload;
 pub mod ring;
 pub mod search;
 pub mod services;

@@ -4,6 +4,7 @@
 //! name server of Swarm lists. Like the ingress, it keeps its connections, and repeats a request after a failed connection.
 
 pub mod canary;
+pub mod compose;
 pub mod server;
 mod swarm;
 pub mod update;
@@ -40,8 +41,6 @@ pub struct Options {
     /// Requests per second.
     pub rate: u32,
     pub rounds: usize,
-    /// The `update.stop_delay` of ring. Swarm always waits two seconds.
-    pub stop_delay: &'static str,
     /// ring checks with a request instead of the command of Swarm.
     pub has_http_check: bool,
 }
@@ -114,7 +113,7 @@ impl Ring {
         web["volumes"] = mounts(&self.program).map(bind).collect();
         web["environment"]["READY_AFTER_MS"] = READY_AFTER_MS.into();
         web["replicas"] = options.replicas.into();
-        web["update"] = json!({ "parallelism": options.parallelism, "order": "start_first", "stop_delay": options.stop_delay });
+        web["update"] = json!({ "parallelism": options.parallelism, "order": "start_first" });
         let mut check = if options.has_http_check {
             json!({ "type": "http", "url": "http://localhost:8080/", "interval": HTTP_CHECK_INTERVAL })
         } else {

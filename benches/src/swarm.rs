@@ -151,6 +151,8 @@ impl<'a> TestBed<'a> {
         docker.ok(["swarm", "init", "--advertise-addr", &lab.host("a1").ip().to_string()])?;
         docker.ok(["network", "create", "--driver", "overlay", "--attachable", OVERLAY])?;
         docker.ok(["network", "create", NAMED])?;
+        // The other systems use existing networks too. That of ring lasts as long as its namespace has a container on the node.
+        cluster.apply(&manifest(Case::Replicas(1), "resident"))?;
         let image_id = docker.ok(["image", "inspect", "--format", "{{.Id}}", IMAGE])?;
         let format = "{{.TimeNano}} {{.Action}} {{.Actor.Attributes.name}}";
         let events = ["events", "--since", "1", "--filter", "type=container", "--format", format];

@@ -180,13 +180,18 @@ impl Fleet {
     }
 
     /// Waits until every agent has a session with another control node than this one.
-    pub(super) async fn wait_connected_without(&self, gone: &str) {
+    pub(crate) async fn wait_connected_without(&self, gone: &str) {
         for agent in &self.agents {
             let mut connection = agent.connection.clone();
             let elsewhere = |now: &Connection| now.control_node.as_deref().is_some_and(|address| address != gone);
             // An agent that has stopped has already reported its error.
             let _ = connection.wait_for(elsewhere).await;
         }
+    }
+
+    /// The number of agents whose session has begun or ended since the last call.
+    pub(crate) fn changed_sessions(&mut self) -> usize {
+        self.agents.iter_mut().map(|agent| usize::from(agent.connection.borrow_and_update().has_changed())).sum()
     }
 
     pub(crate) async fn stop(mut self) {

@@ -6,7 +6,7 @@ use anyhow::Result;
 use ring_testkit::lab::IMAGE;
 use ring_testkit::place::Place;
 use ring_testkit::traffic::Target;
-use ring_testkit::{Docker, Lab, Process, wait};
+use ring_testkit::{Docker, Host, Lab, Process, wait};
 
 use super::{CHECK, CHECK_INTERVAL, DEADLINE, OLD, Options, READY_AFTER_MS, SWARM_HOST, System, Version, mounts};
 
@@ -23,21 +23,32 @@ pub(super) struct Swarm<'a> {
     _proxy: Process,
 }
 
+/// Starts HAProxy for the containers with `name` in a network of Docker. Returns the place of its port.
+pub(super) fn start_proxy(
+    host: &Host,
+    docker: &Docker,
+    (network, name): (&str, &str),
+    servers: usize,
+) -> Result<(Place, Process)> {
+    // This container only lends its network, which has the name server and a route to the others.
+    let holder = docker.ok(["run", "--detach", "--network", network, IMAGE, "sleep", "100000"])?;
+    let pid = docker.ok(["inspect", "--format", "{{.State.Pid}}", &holder])?;
+    let place = Place::Network(format!("/proc/{pid}/ns/net").into());
+    let config = host.dir().join("haproxy.conf");
+    std::fs::write(&config, include_str!("haproxy.conf").replace("@SERVERS@", &servers.to_string()).replace("@NAME@", name))?;
+    let mut haproxy = place.command("haproxy");
+    haproxy.args(["-db", "-f"]).arg(config);
+    Ok((place, host.spawn("haproxy", haproxy)?))
+}
+
 impl<'a> Swarm<'a> {
     pub(super) fn start(lab: &'a Lab, program: &'a Path, options: &Options) -> Result<Self> {
         let (host, docker) = (lab.host(SWARM_HOST), lab.docker(SWARM_HOST));
         docker.ok(["swarm", "init", "--advertise-addr", &host.ip().to_string()])?;
         docker.ok(["network", "create", "--driver", "overlay", "--attachable", OVERLAY])?;
         let image_id = docker.ok(["image", "inspect", "--format", "{{.Id}}", IMAGE])?;
-        // This container only lends its network, which has the name server and a route to the tasks.
-        let holder = docker.ok(["run", "--detach", "--network", OVERLAY, IMAGE, "sleep", "100000"])?;
-        let pid = docker.ok(["inspect", "--format", "{{.State.Pid}}", &holder])?;
-        let place = Place::Network(format!("/proc/{pid}/ns/net").into());
-        let config = host.dir().join("haproxy.conf");
-        std::fs::write(&config, include_str!("haproxy.conf").replace("@SERVERS@", &(2 * options.replicas).to_string()))?;
-        let mut haproxy = place.command("haproxy");
-        haproxy.args(["-db", "-f"]).arg(config);
-        Ok(Self { docker, program, image_id, place, _proxy: host.spawn("haproxy", haproxy)? })
+        let (place, proxy) = start_proxy(host, docker, (OVERLAY, "tasks.web"), 2 * options.replicas)?;
+        Ok(Self { docker, program, image_id, place, _proxy: proxy })
     }
 
     /// Waits for the end of the update, and returns its state.

@@ -25,12 +25,8 @@ pub fn measure(options: &Options) -> Result<Option<Table>> {
     let Some(ring) = Ring::start("update-figures")? else { return Ok(None) };
     let swarm = ring.start_swarm(options)?;
     let with_http = Options { has_http_check: true, ..*options };
-    let for_routes = Options { stop_delay: "250ms", ..with_http };
-    let short_delay = Options { has_http_check: false, ..for_routes };
-    let mut systems: [(&str, &dyn System, &Options, Vec<Sample>); 5] = [
-        ("ring, HTTP check, stop_delay 250ms", &ring, &for_routes, Vec::new()),
+    let mut systems: [(&str, &dyn System, &Options, Vec<Sample>); 3] = [
         ("ring, HTTP check", &ring, &with_http, Vec::new()),
-        ("ring, command check, stop_delay 250ms", &ring, &short_delay, Vec::new()),
         ("ring, command check", &ring, options, Vec::new()),
         (swarm.name(), &swarm, options, Vec::new()),
     ];
@@ -47,9 +43,7 @@ pub fn measure(options: &Options) -> Result<Option<Table>> {
         Table::new(&[&title, "last old reply", "end of the last old container", "most containers", "failed requests"]);
     // Swarm has only command checks.
     let duration = |index: usize| Times::new(systems[index].3.iter().map(|one| one.last_old_container).collect()).median();
-    for (index, subject) in [(3, "default stop_delay"), (2, "stop_delay 250ms")] {
-        table.compare(subject, "Swarm", duration(4).div_duration_f64(duration(index)));
-    }
+    table.compare("command check", "Swarm", duration(2).div_duration_f64(duration(1)));
     for (name, _, _, samples) in systems {
         let median = |time: fn(&Sample) -> Duration| ms(Times::new(samples.iter().map(time).collect()).median());
         let sum = |count: fn(&Sample) -> usize| samples.iter().map(count).sum::<usize>();
