@@ -94,13 +94,17 @@ pub(crate) async fn run(replica: Weak<Replica>, mut leadership: watch::Receiver<
     }
 }
 
-/// Returns if this member follows no leader. Long waits do not keep the replica alive.
+/// Long waits do not keep the replica alive.
 async fn watch_leader(weak: &Weak<Replica>, term: u64) -> Option<()> {
     let (contact, timing) = weak.upgrade().map(|replica| (Arc::clone(&replica.leader_contact), replica.config.timing))?;
     // Where the leader has accepted a connection, and how long that took. At an outdated address, a failure proves nothing.
     let mut reachable: Option<(String, Duration)> = None;
     loop {
-        let address = weak.upgrade()?.leader_address()?;
+        // A new member hears its leader before its log contains the address.
+        let Some(address) = weak.upgrade()?.leader_address() else {
+            sleep(timing.heartbeat).await;
+            continue;
+        };
         if reachable.as_ref().is_none_or(|(known, _)| *known != address) {
             reachable = round_trip(&address).await.map(|time| (address.clone(), time));
         }
@@ -133,7 +137,7 @@ async fn watch_port(weak: &Weak<Replica>, term: u64) -> Option<()> {
     let mut failures = 0;
     loop {
         sleep(PORT_CHECK).await;
-        let address = weak.upgrade()?.leader_address()?;
+        let Some(address) = weak.upgrade()?.leader_address() else { continue };
         failures = if probe(&address, PORT_CHECK).await == Port::Open { 0 } else { failures + 1 };
         let replica = weak.upgrade()?;
         *replica.leader_contact.blocked_term.lock() = (failures >= PORT_FAILURES).then_some(term);
