@@ -28,6 +28,8 @@ const ORPHAN_GRACE: Span = Span::seconds(10);
 
 /// Time between two checks whether another writer has stopped.
 const WRITER_POLL: Span = Span(250);
+/// Time between two checks whether the contact with the cluster has returned. An answered heartbeat wakes no task.
+const CONTACT_POLL: Span = Span(250);
 
 /// One step. Afterwards the facts have changed or are read again.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -173,7 +175,7 @@ fn check_start(facts: &InstanceFacts<'_>, record: &Record, assignment: &Assignme
     match &facts.run_state.claim {
         _ if facts.run_state.shutdown > Shutdown::None => Some(Step::Wait),
         // During a loss of contact, an instance that may not run without contact does not start.
-        Claim::Granted if facts.time_until_disconnect_stop(record) == Some(Span::ZERO) => Some(Step::Wait),
+        Claim::Granted if facts.time_until_disconnect_stop(record) == Some(Span::ZERO) => Some(Step::WaitFor(CONTACT_POLL)),
         Claim::Granted => None,
         Claim::None => Some(Step::AskClaim),
         Claim::Requested => Some(Step::Wait),

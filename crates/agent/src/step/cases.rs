@@ -327,9 +327,9 @@ fn stop_on_disconnect_stops_instances_and_prevents_starts() {
     cut(runs().sees(ended()), 30_000, true).is("write Exited code 7");
     cut(run(Running).phase(Phase::Exited), 30_000, true).is("report exited");
     let prepared = |v: &mut RunState| v.prepared = Some(Prepared::default());
-    cut(run(Claimed).phase(Phase::Claimed).granted().with(prepared), 20_000, false).is("wait");
+    cut(run(Claimed).phase(Phase::Claimed).granted().with(prepared), 20_000, false).is("wait for 250");
     cut(run(Claimed).phase(Phase::Claimed).granted().with(prepared), 19_999, false).is("write Starting");
-    cut(run(Claimed).phase(Phase::Starting).granted().sees(Observed::Created), 20_000, false).is("wait");
+    cut(run(Claimed).phase(Phase::Starting).granted().sees(Observed::Created), 20_000, false).is("wait for 250");
     let mut without = runs();
     without.heartbeat_age = Span(u64::MAX);
     without.is("wait");
