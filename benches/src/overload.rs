@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use hyper::{Method, StatusCode};
-use ring_testkit::Cluster;
 use ring_testkit::cluster::Options;
+use ring_testkit::work::IN_TIME;
+use ring_testkit::{Cluster, wait};
 use serde_json::{Map, Value, json};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
@@ -72,6 +73,9 @@ fn measure_round(runtime: &Runtime, durations: LoadDurations) -> Result<Round> {
     let writers: Vec<_> = servers.iter().cycle().take(PEAK_CLIENTS).cloned().collect();
     let peak = runtime.block_on(load::run(writers, durations, &[])).with_context(|| cluster.log_tails())?.rate;
     let replies = runtime.block_on(offer(&servers, peak * FACTOR, durations.measured));
+    // The idle connections would use up the limit of this address.
+    drop(servers);
+    let elections = wait::eventually(IN_TIME, "the term", || term().map(Some))? - before;
     let of = |wanted: Option<bool>| replies.iter().filter(move |reply| reply.is_committed == wanted);
     let in_window = |at: Duration| at.checked_sub(SETTLING).is_some_and(|at| at < durations.measured);
     let rate = |count: usize| count as f64 / durations.measured.as_secs_f64();
@@ -83,7 +87,7 @@ fn measure_round(runtime: &Runtime, durations: LoadDurations) -> Result<Round> {
         accepted: times(true),
         refused: times(false),
         failed: of(None).count(),
-        elections: term()? - before,
+        elections,
         ended_sessions: fleet.changed_sessions(),
     };
     out::progress(&format!("peak {peak:.0}/s; {:.0}/s of {:.0}/s under overload", round.committed, round.offered));
