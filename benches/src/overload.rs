@@ -145,7 +145,7 @@ impl Server {
         };
         let answer = connection.send(Method::POST, "/deployments", Bytes::from(self.parts.join(value))).await?;
         self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(connection);
-        let code = || serde_json::from_slice::<Value>(&answer.body).map(|problem| problem["code"] == "server.overloaded");
+        let code = || serde_json::from_slice::<Value>(&answer.body).map(|problem| problem["code"] == "server.busy");
         if answer.status == StatusCode::SERVICE_UNAVAILABLE && code()? {
             return Ok(false);
         }

@@ -53,7 +53,7 @@ fn an_overloaded_control_node_refuses_changes_without_an_effect_or_an_election()
     let (leader, before, has_refused) = (cluster.leader().unwrap(), term(&cluster), AtomicBool::new(false));
     let write = |name: String| {
         let reply = cluster.post(leader, "/namespaces", &json!({ "name": name }), &new_key()).ok()?;
-        let is_refused = reply.status == 503 && reply.json().unwrap()["code"] == "server.overloaded";
+        let is_refused = reply.status == 503 && reply.json().unwrap()["code"] == "server.busy";
         assert!(!is_refused || reply.headers["retry-after"] == "1");
         has_refused.fetch_or(is_refused, Ordering::Relaxed);
         (is_refused || reply.status < 300).then_some((name, is_refused))

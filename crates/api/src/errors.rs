@@ -122,12 +122,10 @@ codes! {
     RouteClosed = "route.closed", 405: "The path does not support this method.", "Compare it with `/openapi.json`.";
     RouteNotFound = "route.not_found", 404: "The path does not exist.", "Compare it with `/openapi.json`.";
     SecretNotFound = "secret.not_found", 404: "The secret does not exist, or the user has no access to it.", "See `ring secret list`.";
-    ServerBusy = "server.busy", 503: "Connection limit reached, in total or for this address.",
-        "Close unused connections, use another control node, or change `[server.limits]`.";
+    ServerBusy = "server.busy", 503: "Connection limit reached, in total or for this address, or too many open requests. The request had no effect.",
+        "Try again after `Retry-After`. If it lasts, close unused connections, check the disks of the control nodes, or change `[server.limits]`.";
     ServerInternal = "server.internal", 500: "Internal error of the control node.",
         "Check its log and report the problem.";
-    ServerOverloaded = "server.overloaded", 503: "The control node has more open requests than it can finish in a second. The request had no effect.",
-        "Try again after `Retry-After`. If it lasts, find the busy client in `ring audit`, and check the disks of the control nodes.";
     ServerStopping = "server.stopping", 503: "The control node is stopping.", "Use another control node.";
     ServerStorage = "server.storage", 503: "The control node has a disk error and is shutting down, or cannot read or write a stored image.",
         "Use another control node, and check the log of this one.";

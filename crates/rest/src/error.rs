@@ -77,7 +77,7 @@ impl ApiError {
     pub(super) fn overloaded(kind: &str) -> Self {
         let detail =
             format!("this control node gets more {kind} than it can finish, so it has not begun this request; try again in 1s");
-        Self { retry_after: Some(1), limit: Some(Limit::Backlog), ..Self::new(ErrorCode::ServerOverloaded, detail) }
+        Self { retry_after: Some(1), limit: Some(Limit::Backlog), ..Self::new(ErrorCode::ServerBusy, detail) }
     }
 
     pub(super) fn invalid(violations: Vec<Violation>) -> Self {
