@@ -23,7 +23,9 @@ fn count_sessions(cluster: &Cluster, control: usize) -> usize {
 fn a_session_stays_open_through_a_long_election() {
     let Some((lab, disks, mut cluster)) = start("long-election", &["a1"]) else { return };
     cluster.add_agents(&lab, &["a1"], &Options::default()).unwrap();
-    let holder = (0..3).find(|control| count_sessions(&cluster, *control) > 0).unwrap();
+    // The registration makes the node ready, and the log line follows it.
+    let find_holder = || Ok((0..3).find(|control| count_sessions(&cluster, *control) > 0));
+    let holder = wait::eventually(IN_TIME, "a session", find_holder).unwrap();
     let (leader, third) = ((holder + 1) % 3, (holder + 2) % 3);
     wait::eventually(IN_TIME, "a leader without the session", || {
         cluster.post(holder, "/cluster/transfer-leader", &json!({ "to": leader + 1 }), &new_key())?;
