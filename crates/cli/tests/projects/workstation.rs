@@ -21,6 +21,7 @@ describe() { echo "[{\"Id\": \"$id\", \"Os\": \"linux\", \"Architecture\": \"arm
 case "$*" in
 info*) echo '{"OSType": "linux", "Architecture": "x86_64"}' ;;
 volume*) echo shop_old ;;
+buildx*) exit 1 ;;
 build*broken*) echo 'step 2 failed'; exit 1 ;;
 build*endless*) while echo working; do :; done ;;
 build*)

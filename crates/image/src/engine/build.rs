@@ -44,11 +44,11 @@ impl Engine {
     /// Writes the steps of a finished build to its `cache_to`. It repeats the build from the local cache, because many builders
     /// cannot export, and would otherwise fail the build itself.
     pub async fn export_cache(&self, build: &Build, reporter: &Reporter) -> Result<()> {
-        let flags = build.export_flags(self.builder);
+        let flags = build.export_flags(self.builder().await);
         if flags.is_empty() {
             return Ok(());
         }
-        if self.builder == Builder::Classic {
+        if self.builder().await == Builder::Classic {
             return Err(Error::InvalidBuild {
                 field: "cache_to",
                 reason: "needs the buildx plug-in of Docker, or Podman".to_owned(),
@@ -72,7 +72,7 @@ impl Engine {
 
     async fn attempt_build(&self, build: &Build, arguments: &[&OsStr], reporter: &Reporter) -> Result<()> {
         let mut command = self.command();
-        build.configure(self.builder, &mut command)?;
+        build.configure(self.builder().await, &mut command)?;
         command.args(arguments).arg("--").arg(&build.context);
         let input = build.dockerfile_inline.as_deref().unwrap_or_default();
         let (status, output) = run(command, input, reporter).await.map_err(|error| self.error(&["build"], reason(&error)))?;
@@ -86,7 +86,7 @@ impl Engine {
     /// With `pull`, BuildKit asks a registry for each image name. So the local contexts become OCI layouts in `folder`.
     async fn with_layouts(&self, build: &Build, folder: &Path) -> Result<Build> {
         let mut build = build.clone();
-        if !build.pull || self.builder != Builder::Buildx {
+        if !build.pull || self.builder().await != Builder::Buildx {
             return Ok(build);
         }
         for (index, (name, tag)) in std::mem::take(&mut build.local_contexts).into_iter().enumerate() {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hyper::Method;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 use tokio::process::ChildStdout;
@@ -11,6 +12,7 @@ use super::inspect::LocalImage;
 use super::known_digests;
 use super::program::{Engine, failure};
 use super::receiver::{self, REPOSITORY, Receiver};
+use super::socket::Socket;
 use crate::archive::{Archive, Selection};
 use crate::error::{Error, Result, blocking, reason};
 use crate::parts::Source;
@@ -33,10 +35,10 @@ impl Engine {
         let Some((listener, tag)) = self.prepare_loopback(image).await else { return self.push_saved(image, target).await };
         if missing.contains(&image.layers[0]) {
             // The export has to include the base image. The parallel push lets Docker record all layers for the next time.
-            let (recording, saving) = (self.receive(image, listener, &tag, Arc::new(drop)), self.push_saved(image, target));
+            let (recording, saving) = (receive(image, listener, tag, Arc::new(drop)), self.push_saved(image, target));
             return Ok(tokio::try_join!(saving, async { Ok(recording.await) })?.0);
         }
-        let receiver = self.receive(image, listener, &tag, target.reporter.clone()).await;
+        let receiver = receive(image, listener, tag, target.reporter.clone()).await;
         if let Some(received) = blocking(move || Ok(receiver.finish(&missing))).await? {
             match target.push(Arc::new(received)).await {
                 // After a failover, the cluster can lack further layers.
@@ -53,27 +55,11 @@ impl Engine {
         if !is_possible || image.size < LARGE_IMAGE_BYTES || image.layers.len() < 2 {
             return None;
         }
-        let listener = receiver::listen().await.ok()?;
-        let name = format!("{}/{REPOSITORY}:{}", listener.local_addr().ok()?, Uuid::new_v4().simple());
-        self.run(&["tag", &image.id, &name]).await.ok()?;
-        Some((listener, TemporaryTag { engine: self, name }))
-    }
-
-    /// Ignores the exit status, because the digests show whether all blobs have arrived.
-    async fn receive(
-        &self,
-        image: &LocalImage,
-        listener: TcpListener,
-        tag: &TemporaryTag<'_>,
-        reporter: Reporter,
-    ) -> Arc<Receiver> {
-        let receiver = Receiver::new(image.id.clone(), image.size, reporter);
-        let push = self.command().args(["push", &tag.name]).env_remove("DOCKER_CONTENT_TRUST").output();
-        tokio::select! {
-            _ = push => {}
-            () = receiver.serve(listener) => {}
-        }
-        receiver
+        let (socket, listener) = (self.socket.as_ref()?, receiver::listen().await.ok()?);
+        let repository = format!("{}/{REPOSITORY}", listener.local_addr().ok()?);
+        let tag = TemporaryTag { engine: self, socket, repository, tag: Uuid::new_v4().simple().to_string(), is_removed: false };
+        socket.image(Method::POST, &image.id, &format!("/tag?repo={}&tag={}", tag.repository, tag.tag)).await.ok()??;
+        Some((listener, tag))
     }
 
     async fn push_saved(&self, image: &LocalImage, target: Target<'_>) -> Result<Pushed> {
@@ -108,6 +94,17 @@ impl Engine {
     }
 }
 
+/// Ignores the result of the push, because the digests show whether all blobs have arrived.
+async fn receive(image: &LocalImage, listener: TcpListener, mut tag: TemporaryTag<'_>, reporter: Reporter) -> Arc<Receiver> {
+    let (receiver, push) = (Receiver::new(image.id.clone(), image.size, reporter), format!("/push?tag={}", tag.tag));
+    tokio::select! {
+        _ = tag.socket.image(Method::POST, &tag.repository, &push) => {}
+        () = receiver.serve(listener) => {}
+    }
+    tag.is_removed = tag.socket.image(Method::DELETE, &tag.name(), "?noprune=1").await.is_ok();
+    receiver
+}
+
 async fn copy(mut output: Option<ChildStdout>, reporter: &Reporter) -> Result<Section> {
     let (mut file, mut buffer) = (Section::temporary()?, vec![0; BUFFER_BYTES]);
     while let Some(output) = &mut output
@@ -122,12 +119,23 @@ async fn copy(mut output: Option<ChildStdout>, reporter: &Reporter) -> Result<Se
 /// `docker push` takes its destination only from a tag.
 struct TemporaryTag<'a> {
     engine: &'a Engine,
-    name: String,
+    socket: &'a Socket,
+    repository: String,
+    tag: String,
+    is_removed: bool,
+}
+
+impl TemporaryTag<'_> {
+    fn name(&self) -> String {
+        format!("{}:{}", self.repository, self.tag)
+    }
 }
 
 impl Drop for TemporaryTag<'_> {
     /// Blocks for one short command, so that a cancelled push also removes its tag.
     fn drop(&mut self) {
-        let _ = self.engine.command().args(["rmi", "--no-prune", &self.name]).as_std_mut().output();
+        if !self.is_removed {
+            let _ = self.engine.command().args(["rmi", "--no-prune", &self.name()]).as_std_mut().output();
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! Looks for images and volumes in the engine.
 
+use hyper::Method;
 use serde::Deserialize;
 
 use super::program::Engine;
@@ -75,12 +76,20 @@ impl Engine {
     async fn inspect(&self, reference: &str, platform: Option<&str>) -> Result<Option<LocalImage>> {
         let selection = platform.into_iter().flat_map(|platform| ["--platform", platform]);
         let arguments: Vec<_> = ["image", "inspect"].into_iter().chain(selection).chain(["--", reference]).collect();
-        let output = match self.run(&arguments).await {
-            Err(Error::Engine { reason, .. }) if is_unknown_image(&reason) => return Ok(None),
-            other => other?,
+        let asked = match self.socket.as_ref().filter(|_| platform.is_none()) {
+            Some(socket) => socket.image(Method::GET, reference, "/json").await.ok(),
+            None => None,
         };
-        let [image]: [Inspected; 1] =
-            serde_json::from_slice(&output).map_err(|error| self.error(&arguments, error.to_string()))?;
+        let parsed = match asked {
+            Some(None) => return Ok(None),
+            Some(Some(body)) => serde_json::from_slice(&body),
+            // The program also explains each failure of the socket.
+            None => match self.run(&arguments).await {
+                Err(Error::Engine { reason, .. }) if is_unknown_image(&reason) => return Ok(None),
+                output => serde_json::from_slice(&output?).map(|[image]: [Inspected; 1]| image),
+            },
+        };
+        let image = parsed.map_err(|error| self.error(&arguments, error.to_string()))?;
         let is_temporary = |name: &str| name.starts_with("127.0.0.1:") && name.contains(REPOSITORY);
         // Podman gives its own builds a digest in the repository `localhost`.
         let digests = image.repo_digests.iter().flatten().filter(|name| !name.starts_with("localhost/") && !is_temporary(name));

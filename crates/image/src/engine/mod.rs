@@ -8,6 +8,7 @@ mod known_digests;
 mod origin;
 mod program;
 mod receiver;
+mod socket;
 
 pub use build_options::{Build, BuildSecret, SecretSource, is_remote_context};
 pub use inspect::LocalImage;

@@ -5,9 +5,13 @@ use std::io;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
+use hyper::Method;
 use serde_json::Value;
 use tokio::process::Command;
+use tokio::sync::OnceCell;
+use tokio::time::timeout;
 
+use super::socket::Socket;
 use crate::error::{Error, Result, reason};
 
 /// Docker Desktop can need several seconds to wake its virtual machine.
@@ -25,7 +29,9 @@ pub(super) enum Builder {
 pub struct Engine {
     program: OsString,
     platform: String,
-    pub(super) builder: Builder,
+    builder: OnceCell<Builder>,
+    pub(super) is_podman: bool,
+    pub(super) socket: Option<Socket>,
     /// The engine is Docker with its classic image store, and shares the loopback interface with this process.
     pub(super) can_push_to_loopback: bool,
     /// An image in the containerd store can have several platforms, and lack the layers of some.
@@ -61,10 +67,36 @@ impl Engine {
         Ok(references.filter_map(|reference| Some(reference.as_str()?.split_once('@')?.1.to_owned())).collect())
     }
 
+    pub(super) async fn builder(&self) -> Builder {
+        let find = async || if self.run(&["buildx", "version"]).await.is_ok() { Builder::Buildx } else { Builder::Classic };
+        *self.builder.get_or_init(find).await
+    }
+
     async fn ask(program: &OsStr) -> Result<Self, String> {
+        let asking = async {
+            match Self::ask_socket(program).await {
+                Some(engine) => Ok(engine),
+                None => Self::ask_program(program).await,
+            }
+        };
+        timeout(ANSWER_TIME, asking).await.map_err(|_| format!("{}: no answer in time", program.display()))?
+    }
+
+    /// `docker info` also starts each plug-in. So the program only names its daemon, with its variables and contexts.
+    async fn ask_socket(program: &OsStr) -> Option<Self> {
+        let context =
+            command(program).args(["context", "inspect", "--format", "{{.Endpoints.docker.Host}}"]).output().await.ok()?;
+        let socket = Socket::at(str::from_utf8(&context.stdout).ok()?.trim())?;
+        let info: Value = serde_json::from_slice(&socket.send(Method::GET, "/info").await.ok()??).ok()?;
+        let engine = Self::from_info(program, &info)?;
+        let can_push_to_loopback = is_on_this_host(&info) && !engine.has_containerd_store;
+        Some(Self { socket: Some(socket), can_push_to_loopback, ..engine })
+    }
+
+    async fn ask_program(program: &OsStr) -> Result<Self, String> {
         let name = program.display();
-        let asked = tokio::time::timeout(ANSWER_TIME, command(program).args(["info", "--format", "{{json .}}"]).output()).await;
-        let output = asked.map_err(|_| format!("{name}: no answer in time"))?.map_err(|error| match error.kind() {
+        let asked = command(program).args(["info", "--format", "{{json .}}"]).output().await;
+        let output = asked.map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => format!("{name} is not installed"),
             _ => format!("{name}: {}", reason(&error)),
         })?;
@@ -77,16 +109,17 @@ impl Engine {
 
     /// The reply identifies the engine, because `docker` can be a script that runs Podman.
     fn from_info(program: &OsStr, info: &Value) -> Option<Self> {
-        let program = program.to_owned();
+        let engine = |platform, builder: Option<Builder>, has_containerd_store| Self {
+            program: program.to_owned(),
+            platform,
+            builder: OnceCell::new_with(builder),
+            is_podman: builder == Some(Builder::Podman),
+            socket: None,
+            can_push_to_loopback: false,
+            has_containerd_store,
+        };
         if let Some(architecture) = info["host"]["arch"].as_str() {
-            let platform = format!("{}/{architecture}", info["host"]["os"].as_str()?);
-            return Some(Self {
-                program,
-                platform,
-                builder: Builder::Podman,
-                can_push_to_loopback: false,
-                has_containerd_store: false,
-            });
+            return Some(engine(format!("{}/{architecture}", info["host"]["os"].as_str()?), Some(Builder::Podman), false));
         }
         let architecture = match info["Architecture"].as_str()? {
             "" => return None,
@@ -95,17 +128,10 @@ impl Engine {
             "armv6l" | "armv7l" => "arm",
             other => other,
         };
-        let mut plugins = info["ClientInfo"]["Plugins"].as_array().into_iter().flatten();
-        let uses_buildx = plugins.any(|plugin| plugin["Name"] == "buildx" && plugin["Err"].is_null())
-            && !std::env::var("DOCKER_BUILDKIT").is_ok_and(|value| value == "0" || value == "false");
+        let is_classic = std::env::var("DOCKER_BUILDKIT").is_ok_and(|value| value == "0" || value == "false");
         let has_containerd_store = info["DriverStatus"].to_string().contains("io.containerd.snapshotter");
-        Some(Self {
-            program,
-            platform: format!("{}/{architecture}", info["OSType"].as_str()?),
-            builder: if uses_buildx { Builder::Buildx } else { Builder::Classic },
-            can_push_to_loopback: is_on_this_host(info) && !has_containerd_store,
-            has_containerd_store,
-        })
+        let platform = format!("{}/{architecture}", info["OSType"].as_str()?);
+        Some(engine(platform, is_classic.then_some(Builder::Classic), has_containerd_store))
     }
 
     pub(super) fn command(&self) -> Command {
@@ -129,7 +155,6 @@ fn is_on_this_host(info: &Value) -> bool {
     info["Name"] == *host.nodename().to_string_lossy()
         && info["KernelVersion"] == *host.release().to_string_lossy()
         && !info["SecurityOptions"].to_string().contains("rootless")
-        && !std::env::var("DOCKER_HOST").is_ok_and(|address| !address.is_empty() && !address.starts_with("unix://"))
 }
 
 fn command(program: &OsStr) -> Command {
