@@ -5,7 +5,7 @@ use std::thread;
 
 use anyhow::ensure;
 use ring_testkit::network::{NetworkLab, with_readiness};
-use ring_testkit::work::IN_TIME;
+use ring_testkit::work::{IN_TIME, manifest, new_key};
 use ring_testkit::{Lab, wait};
 use serde_json::{Value, json};
 
@@ -71,11 +71,29 @@ fn an_old_instance_stops_early_only_without_clients() {
 
     shop.net.agent("i1").stop().unwrap();
     assert!(!shop.update(), "the ingress of a node without its agent still has the route");
-    shop.net.agent("i1").start().unwrap();
+    an_update_names_the_nodes_with_old_addresses(&shop);
 
     shop.worker["update"] = json!({ "stop_delay": "1s" });
     shop.update();
     assert!(!shop.update(), "an explicit delay is fixed");
+}
+
+/// The agent of `i1` is stopped at the start, and runs at the end.
+fn an_update_names_the_nodes_with_old_addresses(shop: &Shop) {
+    let (cluster, mut worker) = (&shop.net.cluster, shop.worker.clone());
+    worker["environment"]["VERSION"] = "planned".into();
+    let post = |path| cluster.post(0, path, &manifest([worker.clone()]), &new_key()).unwrap().body;
+    let names = |body: String| Some(body.split_once("routes and names on ")?.1.split_once(" keep")?.0.to_owned());
+    let planned = || names(post("/deployments?dry_run=true"));
+    wait::until(2 * IN_TIME, "a warning about the ingress", || planned().as_deref() == Some("i1")).unwrap();
+    shop.net.agent("w2").stop().unwrap();
+    shop.net.agent("i1").start().unwrap();
+    wait::until(2 * IN_TIME, "a warning about the client", || planned().as_deref() == Some("w2")).unwrap();
+    assert_eq!(names(post("/deployments")).as_deref(), Some("w2"));
+    assert_eq!(names(post("/deployments")), None, "the same manifest replaces no instance");
+    shop.net.agent("w2").start().unwrap();
+    cluster.wait_agents().unwrap();
+    cluster.cli().ok(["deployment", "wait", "shop", "-n", shop.worker["namespace"].as_str().unwrap()]).unwrap();
 }
 
 fn a_reader_of_the_list_keeps_the_delay(shop: &Shop) {

@@ -29,7 +29,9 @@ use utoipa_axum::routes;
 
 use self::release::ReleaseOptions;
 use super::volumes::warnings as volume_warnings;
-use super::{crowding, data_warnings, dependencies, feasibility, missing_references, removals, route_secrets, runtime_changes};
+use super::{
+    crowding, data_warnings, dependencies, feasibility, missing_references, removals, route_secrets, runtime_changes, stale_nodes,
+};
 use crate::App;
 use crate::auth::{self, Caller, Resource, Verb};
 use crate::body::{Json, Raw};
@@ -317,6 +319,7 @@ fn reply(manifest: &ParsedManifest, outcomes: &[DeploymentOutcome], state: &Stat
             missing_references::missing(entry, manifest, state),
             removals::warnings(state, &entry.spec),
             crowding::warning(state, &entry.spec).into_iter().collect(),
+            stale_nodes::warning(state, &entry.spec, outcome.outcome).into_iter().collect(),
         ]
         .concat(),
     });

@@ -51,6 +51,7 @@ mod secrets;
 mod session;
 mod snapshot;
 mod sse;
+mod stale_nodes;
 mod stop_start;
 mod stopping;
 mod stream_auth;

@@ -10,7 +10,7 @@ use utoipa_axum::routes;
 use super::apply::apply_outcome;
 use super::deployments::check_access;
 use super::volumes::warnings::unused_backups;
-use super::{data_warnings, removals};
+use super::{data_warnings, removals, stale_nodes};
 use crate::App;
 use crate::auth::Caller;
 use crate::body::{Id, Json};
@@ -104,13 +104,14 @@ pub(super) fn applied(before: &State, after: &State, outcomes: &[DeploymentOutco
     let applied = outcomes.iter().filter_map(|outcome| {
         let deployment = after.deployment(outcome.id)?;
         let spec = &deployment.spec;
+        let warnings = data_warnings::discarded(before, deployment).into_iter().chain(removals::warnings(before, spec));
         Some(Applied {
             label: spec.name.to_string(),
             id: outcome.id,
             namespace: spec.namespace.to_string(),
             name: spec.name.to_string(),
             outcome: apply_outcome(outcome.outcome),
-            warnings: data_warnings::discarded(before, deployment).into_iter().chain(removals::warnings(before, spec)).collect(),
+            warnings: warnings.chain(stale_nodes::warning(before, spec, outcome.outcome)).collect(),
         })
     });
     applied.collect()

@@ -9,7 +9,7 @@ use ring_planner::{Preview, preview};
 use ring_state::{Command, Deployment, DeploymentChange, DeploymentOutcome, Entry, ReleasePreview, Reply, State, Strategy};
 use ring_types::{Name, Revision};
 
-use super::{apply_outcome, crowding, data_warnings, missing_references, namespaces, removals};
+use super::{apply_outcome, crowding, data_warnings, missing_references, namespaces, removals, stale_nodes};
 use crate::clock;
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
@@ -100,8 +100,8 @@ fn deployment(
     let then: Option<&Deployment> = after.deployment(outcome.id).map(AsRef::as_ref);
     let how = manner(outcome.outcome, then.and_then(|then| then.rollout).map(|rollout| rollout.strategy));
     let rolling = then.filter(|_| how == Some(Manner::Rolling));
-    let about_pace =
-        rolling.and_then(canary).into_iter().chain(rolling.and_then(pace)).chain(crowding::warning(before, spec)).collect();
+    let about_nodes = [crowding::warning(before, spec), stale_nodes::warning(before, spec, outcome.outcome)];
+    let about_pace = [rolling.and_then(canary), rolling.and_then(pace)].into_iter().chain(about_nodes).flatten().collect();
     let discarded = then.and_then(|new| data_warnings::discarded(before, new));
     let about_data = discarded
         .into_iter()

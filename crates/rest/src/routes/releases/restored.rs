@@ -9,7 +9,7 @@ use ring_types::Name;
 
 use crate::auth::Caller;
 use crate::routes::restart_rollback::unknown_digest;
-use crate::routes::{data_warnings, removals};
+use crate::routes::{data_warnings, removals, stale_nodes};
 use crate::view::differences::changed_files;
 use crate::view::release_changes::{Version, change, config_change, deployment_change, left_members};
 
@@ -72,6 +72,7 @@ fn update(before: &State, after: &State, outcome: &DeploymentOutcome) -> Option<
         change.fields.extend(changed_files((before, old), (after, new)));
     }
     change.warnings.extend(removals::warnings(before, &new.spec));
+    change.warnings.extend(stale_nodes::warning(before, &new.spec, outcome.outcome));
     if matches!(outcome.outcome, DeploymentChange::Restored(_)) {
         change.warnings.push("the running update is cancelled, and the version before it stays".to_owned());
         // The fields compare with the cancelled version, which hides a change of the one that stays.
