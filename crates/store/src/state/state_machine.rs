@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use fail::fail_point;
 use futures::{Stream, StreamExt};
@@ -23,6 +24,8 @@ use crate::state::view::View;
 
 /// Maximum number of log entries in one batch. All their callers wait for the complete batch.
 const MAX_BATCH: usize = 1024;
+/// A batch also ends after this time, because the heartbeats of Raft need the same thread.
+const MAX_BATCH_TIME: Duration = Duration::from_millis(20);
 
 /// Rows, view and snapshots of one member.
 pub(crate) struct StateMachine {
@@ -122,13 +125,15 @@ impl RaftStateMachine<Types> for StateMachine {
     where
         S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
     {
-        let mut round = PendingBatch::default();
+        let (mut round, mut start) = (PendingBatch::default(), Instant::now());
         while let Some(item) = entries.next().await {
             let (entry, responder) = item?;
             let answer = self.apply_entry(&mut round, &entry)?;
             round.answers.extend(responder.map(|responder| (responder, answer)));
-            if round.entries == MAX_BATCH {
+            if round.entries == MAX_BATCH || start.elapsed() >= MAX_BATCH_TIME {
                 self.commit(std::mem::take(&mut round)).await?;
+                tokio::task::yield_now().await;
+                start = Instant::now();
             }
         }
         self.commit(round).await
