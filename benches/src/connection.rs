@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
+use hyper::header::{AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST};
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
@@ -32,6 +32,8 @@ pub struct Connection {
 pub struct Answer {
     pub status: StatusCode,
     pub body: Bytes,
+    /// The server takes no further request on this connection.
+    pub closes: bool,
 }
 
 impl Answer {
@@ -91,7 +93,7 @@ impl Connection {
     async fn exchange(&mut self, request: Request<Full<Bytes>>) -> Result<Answer> {
         self.sender.ready().await?;
         let response = self.sender.send_request(request).await?;
-        let status = response.status();
-        Ok(Answer { status, body: response.into_body().collect().await?.to_bytes() })
+        let (status, closes) = (response.status(), response.headers().get(CONNECTION).is_some_and(|value| value == "close"));
+        Ok(Answer { status, closes, body: response.into_body().collect().await?.to_bytes() })
     }
 }

@@ -111,7 +111,8 @@ async fn offer(servers: &[Server], rate: f64, measured: Duration) -> Vec<Reply> 
         let server = servers[number % servers.len()].clone();
         requests.spawn(async move {
             let sent = start.elapsed();
-            let is_committed = server.apply(&number.to_string()).await.ok();
+            let reply = server.apply(&number.to_string()).await;
+            let is_committed = reply.inspect_err(|error| out::progress(&format!("{error:#}"))).ok();
             Reply { sent, took: start.elapsed().saturating_sub(sent), is_committed }
         });
     }
@@ -144,7 +145,9 @@ impl Server {
             None => Connection::open(self.address).await?.bearer(&self.token),
         };
         let answer = connection.send(Method::POST, "/deployments", Bytes::from(self.parts.join(value))).await?;
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(connection);
+        if !answer.closes {
+            self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(connection);
+        }
         let code = || serde_json::from_slice::<Value>(&answer.body).map(|problem| problem["code"] == "server.busy");
         if answer.status == StatusCode::SERVICE_UNAVAILABLE && code()? {
             return Ok(false);

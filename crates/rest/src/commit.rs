@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
 use axum::http::Uri;
+use axum::http::header::CONTENT_LENGTH;
 use axum::http::request::Parts;
 use axum::http::uri::PathAndQuery;
 use ring_api::IDEMPOTENCY_KEY;
@@ -18,16 +19,21 @@ use super::App;
 use super::audit;
 use super::auth::Caller;
 use super::error::{ApiError, Result};
+use super::limit::Weight;
 use super::telemetry;
 
 /// Longest idempotency key in bytes.
 const MAX_KEY: usize = 255;
 
-/// The id and the audit note of a request. Requests of one caller with the same `Idempotency-Key` and route have the same id.
+/// The id, the audit note and the weight of a request. Requests of one caller with the same `Idempotency-Key` and route have the same id.
 #[derive(Clone)]
-pub(super) struct RequestContext(pub(super) RequestId, pub(super) Arc<AuditContext>);
+pub(super) struct RequestContext(pub(super) RequestId, pub(super) Arc<AuditContext>, Weight);
 
 impl RequestContext {
+    pub(super) const fn new(id: RequestId, note: Arc<AuditContext>) -> Self {
+        Self(id, note, Weight::ONE)
+    }
+
     /// An id for a second command or an object of the same request.
     pub(super) fn derive_id(&self, what: &str) -> RequestId {
         RequestId(ids::derive(self.0, what))
@@ -39,14 +45,16 @@ impl FromRequestParts<App> for RequestContext {
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self> {
         let note = audit::request_note(parts, &app.name);
-        let Some(key) = parts.headers.get(IDEMPOTENCY_KEY) else { return Ok(Self(ids::ordered_request_id(), note)) };
+        let length = parts.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+        let weight = Weight::of_body(length.unwrap_or_default());
+        let Some(key) = parts.headers.get(IDEMPOTENCY_KEY) else { return Ok(Self(ids::ordered_request_id(), note, weight)) };
         if key.is_empty() || key.len() > MAX_KEY {
             let detail = format!("Idempotency-Key must have 1 to {MAX_KEY} bytes");
             return Err(ApiError::new(ErrorCode::RequestIdempotencyKey, detail));
         }
         let user = parts.extensions.get::<Caller>().map(|caller| caller.user.id.0.into_bytes()).unwrap_or_default();
         let route = format!("{} {}", parts.method, route(&parts.uri));
-        Ok(Self(ids::request_id(&[b"api", &user, route.as_bytes(), key.as_bytes()]), note))
+        Ok(Self(ids::request_id(&[b"api", &user, route.as_bytes(), key.as_bytes()]), note, weight))
     }
 }
 
@@ -56,15 +64,19 @@ fn route(target: &Uri) -> &str {
 }
 
 impl App {
-    async fn propose(&self, request: RequestId, command: Command) -> Result<Committed> {
-        let _waiting = self.writes().enter();
+    async fn propose(&self, request: RequestId, weight: Weight, command: Command) -> Result<Committed> {
+        let _waiting = self.writes().enter(weight);
         Ok(telemetry::propose(&self.store, request, command).await?)
     }
 
     /// Commits a command with its audit record. A rejection is an error.
-    pub(super) async fn commit(&self, RequestContext(request, note): &RequestContext, command: Command) -> Result<Committed> {
+    pub(super) async fn commit(
+        &self,
+        RequestContext(request, note, weight): &RequestContext,
+        command: Command,
+    ) -> Result<Committed> {
         let audited = AuditedCommand { note: AuditContext::clone(note), command: Box::new(command) };
-        let done = self.propose(*request, Command::Audited(Box::new(audited))).await?;
+        let done = self.propose(*request, *weight, Command::Audited(Box::new(audited))).await?;
         match done.reply {
             Reply::Refused(refusal) => Err(refusal.into()),
             _ => Ok(done),
@@ -94,10 +106,10 @@ impl App {
     ) -> Result<Committed> {
         let note = |command| AuditedCommand { note: AuditContext::clone(&request.1), command: Box::new(command) };
         let first = Command::Audited(Box::new(note(build(state)?)));
-        let done = self.propose(request.0, first).await?;
+        let done = self.propose(request.0, request.2, first).await?;
         match done.reply {
             Reply::Refused(refusal) if refusal.code == RefusalCode::Stale => {
-                let again = RequestContext(request.derive_id("sealed-again"), request.1.clone());
+                let again = RequestContext(request.derive_id("sealed-again"), request.1.clone(), request.2);
                 let state = self.store.read().await?;
                 self.commit(&again, build(&state)?).await
             }

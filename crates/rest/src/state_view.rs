@@ -10,6 +10,7 @@ use ring_state::State;
 
 use super::App;
 use super::error::{ApiError, Result};
+use super::limit::Weight;
 
 /// The state for one request. Reads use the current state, or the local copy with `?consistency=stale`. Writes use the local
 /// copy, because the command is checked again when it is applied.
@@ -39,7 +40,7 @@ impl StateView {
     }
 
     pub(super) async fn current(app: &App) -> Result<Self> {
-        let _waiting = app.reads().enter();
+        let _waiting = app.reads().enter(Weight::ONE);
         Ok(Self { state: app.store.read().await?, age: None })
     }
 

@@ -4,6 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+/// A request counts once more for each of these in its body, because a large manifest costs as much as many small changes.
+const BYTES_PER_REQUEST: u64 = 1024;
+/// A few large requests must not keep all others out.
+const MAX_WEIGHT: u64 = 16;
 /// So many open requests are always accepted. With a slow disk, they still fill the batches of the log.
 const MIN_OPEN: usize = 256;
 /// This limits the first burst, before any request is late.
@@ -13,6 +17,18 @@ const TARGET: Duration = Duration::from_secs(1);
 /// The limit stays for this time after a refusal. Otherwise each short relief would admit another burst.
 const OVERLOAD_TIME: Duration = Duration::from_secs(2);
 
+/// The number of requests that one request counts as.
+#[derive(Clone, Copy)]
+pub(crate) struct Weight(usize);
+
+impl Weight {
+    pub(crate) const ONE: Self = Self(1);
+
+    pub(crate) fn of_body(bytes: u64) -> Self {
+        Self((1 + bytes / BYTES_PER_REQUEST).min(MAX_WEIGHT) as usize)
+    }
+}
+
 /// The requests of one kind that wait for the store.
 #[derive(Default)]
 pub(crate) struct Backlog(Mutex<Queue>);
@@ -20,7 +36,8 @@ pub(crate) struct Backlog(Mutex<Queue>);
 #[derive(Default)]
 struct Queue {
     /// The start of each open request, in the order of arrival.
-    open: BTreeMap<u64, Instant>,
+    open: BTreeMap<u64, (Instant, Weight)>,
+    weight: usize,
     next: u64,
     finished: Finished,
     refused_at: Option<Instant>,
@@ -46,29 +63,31 @@ impl Finished {
 
 impl Queue {
     fn accepts(&mut self, now: Instant) -> bool {
-        if self.open.len() < MIN_OPEN {
+        if self.weight < MIN_OPEN {
             return true;
         }
-        let is_late = self.open.first_key_value().is_some_and(|(_, start)| now.duration_since(*start) >= TARGET);
+        let is_late = self.open.first_key_value().is_some_and(|(_, (start, _))| now.duration_since(*start) >= TARGET);
         let is_overloaded = is_late || self.refused_at.is_some_and(|at| now.duration_since(at) < OVERLOAD_TIME);
         let finished = self.finished.advance(now);
         let limit = if is_overloaded { finished.previous.max(finished.current).min(MAX_OPEN) } else { MAX_OPEN };
-        let has_room = self.open.len() < limit;
+        let has_room = self.weight < limit;
         if !has_room {
             self.refused_at = Some(now);
         }
         has_room
     }
 
-    fn begin(&mut self, now: Instant) -> u64 {
+    fn begin(&mut self, now: Instant, weight: Weight) -> u64 {
         self.next += 1;
-        self.open.insert(self.next, now);
+        self.weight += weight.0;
+        self.open.insert(self.next, (now, weight));
         self.next
     }
 
     fn end(&mut self, number: u64, now: Instant) {
-        self.open.remove(&number);
-        self.finished.advance(now).current += 1;
+        let Some((_, Weight(weight))) = self.open.remove(&number) else { return };
+        self.weight -= weight;
+        self.finished.advance(now).current += weight;
     }
 }
 
@@ -79,8 +98,8 @@ impl Backlog {
     }
 
     /// Counts a request until the result is dropped. Only the wait for the store counts, so a slow client delays no other one.
-    pub(crate) fn enter(&self) -> Waiting<'_> {
-        Waiting(self, self.lock().begin(Instant::now()))
+    pub(crate) fn enter(&self, weight: Weight) -> Waiting<'_> {
+        Waiting(self, self.lock().begin(Instant::now(), weight))
     }
 
     fn lock(&self) -> MutexGuard<'_, Queue> {
@@ -112,12 +131,12 @@ mod tests {
             }
             for _ in 0..per_millisecond {
                 if queue.accepts(now) {
-                    queue.begin(now);
+                    queue.begin(now, Weight::ONE);
                 } else {
                     refused += 1;
                 }
             }
-            if let Some((&number, &begun)) = queue.open.first_key_value().filter(|_| millis % cost == 0) {
+            if let Some((&number, &(begun, _))) = queue.open.first_key_value().filter(|_| millis % cost == 0) {
                 queue.end(number, now);
                 (finished, longest) = (finished + 1, longest.max(now - begun));
             }
@@ -139,7 +158,10 @@ mod tests {
 
     #[test]
     fn a_burst_is_accepted_up_to_the_highest_limit() {
-        let (mut queue, now) = (Queue::default(), Instant::now());
-        assert_eq!(std::iter::from_fn(|| queue.accepts(now).then(|| queue.begin(now))).count(), MAX_OPEN);
+        let accepted = |weight| {
+            let (mut queue, now) = (Queue::default(), Instant::now());
+            std::iter::from_fn(|| queue.accepts(now).then(|| queue.begin(now, weight))).count()
+        };
+        assert_eq!([300, 3 << 10, 8 << 20].map(Weight::of_body).map(accepted), [MAX_OPEN, MAX_OPEN / 4, MAX_OPEN / 16]);
     }
 }

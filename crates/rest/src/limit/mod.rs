@@ -10,7 +10,7 @@ use ring_types::TokenId;
 
 use crate::client_subnet::ClientSubnet;
 use crate::rate_limit::{Rate, RateLimiter};
-pub(crate) use backlog::Backlog;
+pub(crate) use backlog::{Backlog, Weight};
 pub(super) use request_rate::{check_rate, record_limit, token_of};
 use streams::StreamLimiter;
 pub(crate) use streams::StreamPermit;

@@ -83,7 +83,7 @@ async fn create_session(app: &App, user: &Account, note: AuditContext) -> Result
         version: Revision(0),
     };
     let note = AuditContext { token: Some(token.id), ..note };
-    app.commit(&RequestContext(request, Arc::new(note)), Command::CreateToken(token)).await?;
+    app.commit(&RequestContext::new(request, Arc::new(note)), Command::CreateToken(token)).await?;
     Ok(LoginReply { token: clear, expires_at, user: view::account(user) })
 }
 

@@ -132,7 +132,7 @@ async fn issue(app: &App, request: &RequestContext, rule: &TrustRule, verified: 
     let (user, token_name) = (identity_name(&identity), identity.origin.clone());
     let note = AuditContext { user, user_id: Some(rule.id), token: Some(id), token_name, ..AuditContext::clone(&request.1) };
     // Anonymous callers share their idempotency keys. The derived token already makes a repetition harmless.
-    let request = RequestContext(ids::random_request_id(), Arc::new(note));
+    let request = RequestContext::new(ids::random_request_id(), Arc::new(note));
     let (_, state) =
         app.commit_and_read(&request, TrustCommand::Issue { id, hash, identity, checked: rule.version }.into()).await?;
     let ended = || ApiError::unavailable(ErrorCode::EnrolUnavailable, "the new token has already ended".to_owned(), &[]);

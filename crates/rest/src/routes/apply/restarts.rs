@@ -26,7 +26,7 @@ pub(super) async fn restart(
         return Ok(());
     }
     for id in outdated_workers(after).into_iter().filter(|id| applied.iter().any(|one| one.id == *id)) {
-        let restart = RequestContext(request.derive_id(&format!("restart/{id}")), request.1.clone());
+        let restart = RequestContext::new(request.derive_id(&format!("restart/{id}")), request.1.clone());
         let successor = DeploymentId(restart.derive_id("successor").0);
         let command =
             Command::RestartDeployment(ReplaceDeployment { id, successor, rollout_deadline: Some(app.rollout_deadline) });

@@ -94,7 +94,7 @@ async fn import_volume(
     let runtime = select_runtime(&app, &caller, &state, (&namespace, &name), requested, None)?;
     super::restores::check_no_current_copy(&app, &state, &namespace, &name).await?;
     // An upload cannot continue, so a repeated request must not find the transfer of an earlier one.
-    let request = RequestContext(ring_ca::ids::random_request_id(), request.1);
+    let request = RequestContext::new(ring_ca::ids::random_request_id(), request.1);
     let new = NewTransfer { request: &request, namespace: &namespace, name: &name, work: TransferWork::Import };
     let node = new.select_node(&state, query::value(&query, "node").as_deref(), None, Some(runtime))?;
     let (state, transfer) = new.start(&app, node).await?;
