@@ -17,8 +17,8 @@ const BATCH_SIZE: usize = 512;
 const LARGE_REPLICAS: u32 = 100;
 /// The pause is this many times as long as the last plan for large deployments, which limits their share of the processor.
 const PAUSE_FACTOR: u32 = 20;
-/// Longest pause.
-const MAX_PAUSE: Duration = Duration::from_secs(1);
+/// Only plans that read tens of thousands of instances reach this limit.
+const MAX_PAUSE: Duration = Duration::from_secs(4);
 
 /// The work queue of the planner. It is a cache, and a sweep builds it again.
 pub(crate) struct WorkQueue {
