@@ -166,6 +166,7 @@ impl Sessions {
             epoch: Some(epoch),
         });
         let mut exchange = SessionLoop::new(Arc::clone(&self.context), Arc::clone(&self.instances), &open, self.info.clone());
+        exchange.heartbeats = heartbeats::Heartbeats::with_pause(self.pause);
         let end = exchange.run(open.inbound, &mut self.addresses).await;
         if exchange.heartbeats.has_answer() {
             self.pause = exchange.heartbeats.may_skip;

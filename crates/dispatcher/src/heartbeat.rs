@@ -179,7 +179,8 @@ impl HeartbeatForwarder {
     }
 
     /// The questions begin before the leader counts as lost, so that they do not delay the agents of an isolated control node.
-    async fn ask_voters(&self) {
+    /// Run this on the thread of Raft: a queue of sessions would delay the answers, and the sessions would then end.
+    pub async fn ask_voters(self) {
         loop {
             tokio::time::sleep(SEND_INTERVAL / 2).await;
             let begun = Instant::now();
@@ -202,7 +203,6 @@ impl HeartbeatForwarder {
         tokio::select! {
             () = stop.cancelled() => {}
             () = send_batches => {}
-            () = self.ask_voters() => {}
             () = self.connect_ahead() => {}
         }
     }

@@ -310,6 +310,11 @@ impl ControlNodeBuilder {
             heartbeats.run(stop).await;
             "the heartbeats to the leader"
         });
+        let questions = components.heartbeats.clone().ask_voters();
+        tasks.spawn_on(
+            run_until_stopped(questions, components.stop.clone(), "the questions to the voters"),
+            &self.threads.raft.handle,
+        );
         let address: SocketAddr =
             components.member.address.parse().map_err(|_| NodeError::Advertise(components.member.address.clone()))?;
         let source = Arc::new(LocalSigner {
