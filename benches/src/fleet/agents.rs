@@ -51,10 +51,11 @@ pub(crate) struct Fleet {
 impl Fleet {
     pub(crate) async fn start(cluster: &Cluster, count: usize) -> Result<Self> {
         let addresses = cluster.controls().iter().map(|node| node.cluster_address().to_string()).collect();
-        Self::join(cluster.join_token(Role::Agent)?, addresses, 0..count).await
+        Self::join(cluster.join_token(Role::Agent)?, addresses, 0..count, false).await
     }
 
-    pub(super) async fn join(token: String, addresses: Vec<String>, numbers: Range<usize>) -> Result<Self> {
+    /// With `is_shared`, the agents omit the work for their host.
+    pub(super) async fn join(token: String, addresses: Vec<String>, numbers: Range<usize>, is_shared: bool) -> Result<Self> {
         // This fails if a provider is already installed, which is sufficient.
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let dir = if Path::new(MEMORY_DIR).is_dir() { tempfile::tempdir_in(MEMORY_DIR)? } else { tempfile::tempdir()? };
@@ -95,14 +96,19 @@ impl Fleet {
             _threads: dropped.drop_guard(),
         };
         for (host, thread) in hosts.into_iter().zip(threads.iter().cycle()) {
-            fleet.run(host, thread.clone())?;
+            fleet.run(host, thread.clone(), is_shared)?;
         }
         Ok(fleet)
     }
 
-    fn run(&mut self, host: AgentHost, thread: Handle) -> Result<()> {
+    fn run(&mut self, host: AgentHost, thread: Handle, is_shared: bool) -> Result<()> {
         std::fs::create_dir_all(&host.data_dir)?;
         let runtime = FakeRuntime::new(RuntimeKind::Process);
+        // The time until a process counts as running does not depend on the number of agents.
+        let mut timing = AgentTiming { min_uptime: Duration::ZERO, ..AgentTiming::default() };
+        if is_shared {
+            timing.probe_interval = Duration::from_hours(1);
+        }
         let config = AgentConfig {
             disk: ring_agent::DiskRules::default(),
             data_dir: host.data_dir,
@@ -117,9 +123,8 @@ impl Fleet {
             network: None,
             ingress: None,
             rules: HostRules::default(),
-            // The time until a process counts as running does not depend on the number of agents.
-            timing: AgentTiming { min_uptime: Duration::ZERO, ..AgentTiming::default() },
-            host: ring_agent::HostProcess::default(),
+            timing,
+            host: ring_agent::HostProcess { is_shared, ..ring_agent::HostProcess::default() },
             max_instances: None,
         };
         self.runtimes.push(runtime);

@@ -78,7 +78,7 @@ pub fn run_agents() -> Result<()> {
     let (runtime, mut lines) = (Runtime::new()?, std::io::stdin().lines());
     let (token, addresses, first, end): (String, Vec<String>, usize, usize) =
         serde_json::from_str(&lines.next().context("the input is empty")??)?;
-    let fleet = runtime.block_on(Fleet::join(token, addresses, first..end))?;
+    let fleet = runtime.block_on(Fleet::join(token, addresses, first..end, true))?;
     out::line("");
     for line in lines {
         let step: Value = serde_json::from_str(&line?)?;

@@ -103,10 +103,9 @@ impl Agent {
             let (runtime, instances, context) = (Arc::clone(runtime), Arc::clone(&instances), Arc::clone(&context));
             parts.spawn(async move { watch_runtime(&runtime, &instances, &context).await });
         }
-        spawn_measurements(&mut parts, &context, &instances);
-        parts.spawn(crate::disk::run(Arc::clone(&context), Arc::clone(&instances)));
-        parts.spawn(uploads::cleaner::run(Arc::clone(&context), Arc::clone(&instances)));
-        parts.spawn(maintain_logs(Arc::clone(&context), Arc::clone(&instances)));
+        if !config.host.is_shared {
+            spawn_host_care(&mut parts, &context, &instances);
+        }
         let export = context.export.clone();
         if let Some(export) = export.clone() {
             let instances = Arc::clone(&instances);
@@ -144,12 +143,16 @@ impl Agent {
     }
 }
 
-fn spawn_measurements(parts: &mut JoinSet<String>, context: &Arc<Context>, instances: &Arc<Instances>) {
+/// Starts the measurements and the clean-up of the disk.
+fn spawn_host_care(parts: &mut JoinSet<String>, context: &Arc<Context>, instances: &Arc<Instances>) {
     let counting = Arc::clone(context);
     parts.spawn(async move { counting.ingress.read_traffic(&counting.history).await });
     parts.spawn(usage::measure_periodically(Arc::clone(context), Arc::clone(instances)));
     parts.spawn(host_usage::measure_periodically(Arc::clone(context)));
     parts.spawn(history::sample_periodically(Arc::clone(context), Arc::clone(instances)));
+    parts.spawn(crate::disk::run(Arc::clone(context), Arc::clone(instances)));
+    parts.spawn(uploads::cleaner::run(Arc::clone(context), Arc::clone(instances)));
+    parts.spawn(maintain_logs(Arc::clone(context), Arc::clone(instances)));
 }
 
 pub(crate) fn open_context(

@@ -89,6 +89,8 @@ pub struct HostProcess {
     pub thaw_guard_command: Vec<std::ffi::OsString>,
     /// The agent kills an instance that makes the host stall for lack of memory.
     pub kills_on_memory_stall: bool,
+    /// Thousands of agents share this host in a benchmark, so none measures it or cleans its disk.
+    pub is_shared: bool,
 }
 
 impl AgentConfig {

@@ -230,6 +230,7 @@ fn host_process(settings: &NodeSettings, data_dir: &Path, shutdown: tokio_util::
         planned_reboot: Some(ring_config::PLANNED_REBOOT_FILE.into()),
         thaw_guard_command: vec![runtimes::SELF.into(), super::THAW_GUARD.into()],
         kills_on_memory_stall: settings.config.server.agent.kill_on_memory_stall.unwrap_or(true),
+        is_shared: false,
     }
 }
 
