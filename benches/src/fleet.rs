@@ -32,7 +32,7 @@ use delay::Delay;
 use processes::AgentProcesses;
 pub use processes::run_agents;
 
-const DEADLINE: Duration = Duration::from_mins(5);
+const DEADLINE: Duration = Duration::from_mins(10);
 /// A longer recovery from a killed leader counts as infinite. That is a result, so the other values of the round remain valid.
 const RECOVERY: Duration = Duration::from_mins(1);
 /// Pause between two requests for the progress.
