@@ -34,7 +34,7 @@ impl Engine {
         let repository = without_tag(reference);
         let (own, others): (Vec<_>, Vec<_>) = image.digests.iter().partition(|(name, _)| is_same_repository(name, repository));
         // Podman and the containerd store give each image a digest. The latter also uses it as the id.
-        let is_proof = |digest: &str| Some(digest) == deployed || (!self.is_podman && digest != image.id);
+        let is_proof = |digest: &str| Some(digest) == deployed || (!self.is_podman() && digest != image.id);
         if own.iter().any(|(_, digest)| is_proof(digest))
             || image.pulled_from.iter().any(|name| is_same_repository(name, repository))
         {

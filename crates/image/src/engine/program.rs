@@ -1,7 +1,9 @@
 //! Finds `docker` or `podman`, and runs its commands.
 
 use std::ffi::{OsStr, OsString};
-use std::io;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
@@ -30,7 +32,6 @@ pub struct Engine {
     program: OsString,
     platform: String,
     builder: OnceCell<Builder>,
-    pub(super) is_podman: bool,
     pub(super) socket: Option<Socket>,
     /// The engine is Docker with its classic image store, and shares the loopback interface with this process.
     pub(super) can_push_to_loopback: bool,
@@ -72,6 +73,10 @@ impl Engine {
         *self.builder.get_or_init(find).await
     }
 
+    pub(super) fn is_podman(&self) -> bool {
+        self.builder.get() == Some(&Builder::Podman)
+    }
+
     async fn ask(program: &OsStr) -> Result<Self, String> {
         let asking = async {
             match Self::ask_socket(program).await {
@@ -88,6 +93,11 @@ impl Engine {
             command(program).args(["context", "inspect", "--format", "{{.Endpoints.docker.Host}}"]).output().await.ok()?;
         let socket = Socket::at(str::from_utf8(&context.stdout).ok()?.trim())?;
         let info: Value = serde_json::from_slice(&socket.send(Method::GET, "/info").await.ok()??).ok()?;
+        // A script can run Docker on another host, whose socket has the same path as that of this one.
+        if is_script(program) {
+            let own = command(program).args(["info", "--format", "{{.ID}}"]).output().await.ok()?;
+            (info["ID"] == String::from_utf8_lossy(&own.stdout).trim()).then_some(())?;
+        }
         let engine = Self::from_info(program, &info)?;
         let can_push_to_loopback = is_on_this_host(&info) && !engine.has_containerd_store;
         Some(Self { socket: Some(socket), can_push_to_loopback, ..engine })
@@ -113,7 +123,6 @@ impl Engine {
             program: program.to_owned(),
             platform,
             builder: OnceCell::new_with(builder),
-            is_podman: builder == Some(Builder::Podman),
             socket: None,
             can_push_to_loopback: false,
             has_containerd_store,
@@ -157,6 +166,15 @@ fn is_on_this_host(info: &Value) -> bool {
         && !info["SecurityOptions"].to_string().contains("rootless")
 }
 
+fn is_script(program: &OsStr) -> bool {
+    let folders = std::env::var_os("PATH").unwrap_or_default();
+    let is_path = Path::new(program).components().count() > 1;
+    let mut files = std::env::split_paths(&folders).map(|folder| if is_path { program.into() } else { folder.join(program) });
+    let mut start = [0; 2];
+    let read = files.find_map(|file| File::open(file).ok()).map(|mut file| file.read_exact(&mut start));
+    !matches!(read, Some(Ok(()))) || start == *b"#!"
+}
+
 fn command(program: &OsStr) -> Command {
     let mut command = Command::new(program);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
@@ -166,4 +184,36 @@ fn command(program: &OsStr) -> Command {
 /// The last line of the error output, because warnings precede the error.
 pub(super) fn failure(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).trim().lines().last().map_or_else(|| output.status.to_string(), str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead, BufReader, Write};
+    use std::os::unix::net::UnixListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_script_gets_the_socket_only_of_its_own_daemon() {
+        let folder = tempfile::tempdir().unwrap();
+        let socket = folder.path().join("docker.sock");
+        let listener = UnixListener::bind(&socket).unwrap();
+        std::thread::spawn(move || {
+            for mut client in listener.incoming().flatten() {
+                BufReader::new(&client).lines().map_while(io::Result::ok).find(String::is_empty);
+                let info = r#"{"ID": "here", "OSType": "linux", "Architecture": "x86_64"}"#;
+                write!(client, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{info}", info.len()).unwrap();
+            }
+        });
+        for (daemon, platform, has_socket) in [("here", "linux/amd64", true), ("elsewhere", "linux/arm64", false)] {
+            let program = folder.path().join(daemon);
+            let info = r#"{"OSType": "linux", "Architecture": "aarch64"}"#;
+            let cases = format!("context*) echo unix://{};; *.ID*) echo {daemon};; *) echo '{info}';;", socket.display());
+            // A child process writes the file, because Linux cannot run it while another test has inherited it for writing.
+            let write = ["-c", r#"printf '#!/bin/sh\ncase "$*" in %s esac\n' "$1" >"$0" && chmod +x "$0""#];
+            assert!(Command::new("sh").args(write).arg(&program).arg(cases).status().await.unwrap().success());
+            let engine = Engine::with_program(&program).await.unwrap();
+            assert_eq!((engine.platform(), engine.socket.is_some()), (platform, has_socket));
+        }
+    }
 }
