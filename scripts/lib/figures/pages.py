@@ -55,13 +55,22 @@ def summary(results: dict[str, Result]) -> str:
     return "\n".join([*lines, "", f"![The speed of ring relative to other systems; the tables below have the values]({CHART.name})"])
 
 
+def rounded(sentence: str) -> str:
+    """Keeps two significant digits of each number, because the others differ between runs."""
+
+    def shorten(number: re.Match[str]) -> str:
+        return f"{float(f'{float(number[0]):.2g}'):,.10g}"
+
+    return re.sub(r"\d+(\.\d+)?", shorten, sentence)
+
+
 def headlines(results: dict[str, Result]) -> str:
-    sentences = [sentence for result in results.values() for sentence in result.values("headline")]
+    sentences = [rounded(sentence) for result in results.values() for sentence in result.values("headline")]
     for name, activity in RANGES.items():
         ratios: dict[str, list[float]] = {}
         for comparison in results[name].comparisons():
             ratios.setdefault(comparison.competitor, []).append(comparison.advantage)
-        ranges = [f"{min(values):.2f} to {max(values):.2f} times as fast as {other}" for other, values in ratios.items()]
+        ranges = [f"{min(values):.1f} to {max(values):.1f} times as fast as {other}" for other, values in ratios.items()]
         if ranges:
             sentence = f"ring {activity} {', and '.join(ranges)}{versions(results[name])}."
             # "etcd (etcd 3.5)" becomes "etcd 3.5".

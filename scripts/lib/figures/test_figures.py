@@ -84,7 +84,7 @@ class Figures(unittest.TestCase):
         self.assertEqual(BLOCK.sub("", self.read(PAGE)), BLOCK.sub("", before))
         for part in ("| jobs |\n| - |\n\nCommand: `scripts/figures jobs", "(dockerd 1.0)", "(dockerd 2.0)", "| elapsed time |"):
             self.assertIn(part, self.read(PAGE))
-        for part in ("- About jobs.", "0.50 times as fast as peer (etcd 2.0)"):
+        for part in ("- About jobs.", "0.5 times as fast as peer (etcd 2.0)"):
             self.assertIn(part, self.read(README))
         self.assertIn("a < b", ElementTree.fromstring(self.read(CHART)).itertext())
 
