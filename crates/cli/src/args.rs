@@ -13,9 +13,9 @@ use crate::commands::{
 use crate::env::env_var;
 use crate::format::ListArgs;
 use crate::globals::Globals;
-use crate::namespace_option;
 use crate::node::{AgentCommand, NodeCommand, ServerCommand};
 use crate::output::stdout_info;
+use crate::{help, namespace_option};
 
 /// Run containers, processes and micro-VMs on one or more hosts
 #[derive(Debug, Parser)]
@@ -32,13 +32,15 @@ const HELP_WIDTH: usize = 80;
 
 /// The complete tree of commands and options.
 pub(crate) fn command() -> clap::Command {
-    namespace_option::add_to(Cli::command())
+    help::with_examples(namespace_option::add_to(Cli::command()))
 }
 
 /// Parses a command line. Its first word is the program name.
 pub(crate) fn parse(line: &[OsString]) -> Result<Cli, clap::Error> {
     let width = stdout_info().width.or_else(|| env_var("COLUMNS")?.parse().ok());
-    let mut tree = command().term_width(width.unwrap_or(HELP_WIDTH));
+    let mut tree = help::with_groups(command(), width.unwrap_or(HELP_WIDTH));
+    let for_help = help::as_option(&tree, line);
+    let line = for_help.as_deref().unwrap_or(line);
     let moved = namespace_option::move_to_command(&tree, line);
     let matches = tree.try_get_matches_from_mut(moved.as_deref().unwrap_or(line))?;
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut tree))

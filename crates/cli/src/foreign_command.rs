@@ -43,9 +43,9 @@ const COMMANDS: &[(&str, &str)] = &[
     ("create ns", "namespace create NAME"),
     ("create secret", "secret create NAME"),
     ("create secret generic", "secret create NAME"),
+    ("deploy", "apply FILE"),
     ("down", "delete FILE"),
     ("drain", "node drain NODE"),
-    ("help", "--help"),
     ("images", "image list"),
     ("info", "status"),
     ("ingress list", "ingress status"),
@@ -80,7 +80,6 @@ const COMMANDS: &[(&str, &str)] = &[
     ("rerun", "deployment rerun NAME"),
     ("push", "image push IMAGE"),
     ("restart", "deployment restart NAME"),
-    ("rollback", "deployment rollback NAME"),
     ("rollout history", "deployment events NAME"),
     ("rollout restart", "deployment restart NAME"),
     ("rollout status", "deployment wait NAME"),
@@ -122,13 +121,14 @@ const KINDS: &[(&str, &str, &str)] = &[
     ("ev event events", "deployment events NAME", "deployment events NAME"),
 ];
 
-/// Commands of other tools that ring does not need, with the reason.
+/// Commands of other tools without one equivalent in ring, with the next step.
 const ABSENT: &[(&str, &str)] = &[
     ("build", "write build in the manifest or the Compose file, then run: ring apply FILE"),
     ("cp", "copy a file with: ring exec NAME cat PATH > FILE"),
     ("edit", "change the manifest, then run: ring apply FILE"),
     ("patch", "change the manifest, then run: ring apply FILE"),
     ("pull", "nodes pull images when they need them; store a local one with: ring image push IMAGE"),
+    ("rollback", "for a Compose project, use: ring release rollback NAME; for one worker: ring deployment rollback NAME"),
     ("set", "change the manifest, then run: ring apply FILE"),
 ];
 
@@ -268,6 +268,7 @@ mod tests {
             ("up", "apply FILE"),
             ("up release.yaml", "apply release.yaml"),
             ("create -f release.yaml", "apply release.yaml"),
+            ("deploy shop.yaml", "apply shop.yaml"),
             ("get pods", "ps"),
             ("network ls", "network status"),
             ("get pods -n shop", "ps"),
@@ -290,6 +291,7 @@ mod tests {
             assert_eq!(hint, format!("use: ring {command}"), "{line}");
         }
         assert!(report("ring pull").unwrap().1.contains("nodes pull images"));
+        assert!(report("ring rollback").unwrap().1.contains("ring release rollback"));
     }
 
     #[test]

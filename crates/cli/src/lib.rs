@@ -18,6 +18,7 @@ mod error;
 mod foreign_command;
 mod format;
 mod globals;
+mod help;
 mod host_checks;
 mod job_login;
 mod namespace_option;

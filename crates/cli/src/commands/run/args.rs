@@ -10,8 +10,6 @@ use crate::time::parse_duration;
 
 /// `ring run`
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  ring run --from shop/web -- ./manage migrate\n  ring run --from shop/web -it -- sh\n  \
-    ring run alpine:3 echo hello")]
 pub(crate) struct Run {
     #[command(flatten)]
     pub(super) from: FromArgs,
