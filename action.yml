@@ -1,4 +1,4 @@
-# The guide is docs/how-to/ci-examples.md.
+# The guide is docs/guides/jobs-in-ci.md.
 name: ring apply
 description: Install the verified ring client, apply manifests, and write the plan and the result to the job summary.
 

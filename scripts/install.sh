@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs or upgrades ring on this host, and lets the host create or join a cluster if you want. See docs/how-to/install.md.
+# Installs or upgrades ring on this host, and lets the host create or join a cluster if you want. See docs/reference/install.md.
 set -eu
 
 # scripts/release writes both values: the address of the release, and the Ed25519 key that verifies its files.

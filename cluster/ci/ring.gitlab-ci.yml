@@ -1,4 +1,4 @@
-# Template for GitLab CI. docs/how-to/ci-examples.md describes its variables.
+# Template for GitLab CI. docs/reference/ci.md describes its variables.
 
 # Adds the verified client to PATH.
 .ring-client:

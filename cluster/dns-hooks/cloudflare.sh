@@ -1,5 +1,5 @@
 #!/bin/sh
-# A DNS hook for Cloudflare. It needs curl and jq. See docs/how-to/certificates.md.
+# A DNS hook for Cloudflare. It needs curl and jq. See docs/reference/certificates.md.
 #
 # CLOUDFLARE_TOKEN: an API token that may read the zone and edit its DNS records.
 # CLOUDFLARE_WAIT: the seconds for a new record to reach all servers.

@@ -1,4 +1,4 @@
-# A DNS hook for Cloudflare. See docs/how-to/certificates.md.
+# A DNS hook for Cloudflare. See docs/reference/certificates.md.
 configs:
   script:
     namespace: infra

@@ -1,5 +1,5 @@
 #!/bin/sh
-# A DNS hook for name servers with dynamic updates (RFC 2136), such as BIND and Knot. See docs/how-to/certificates.md.
+# A DNS hook for name servers with dynamic updates (RFC 2136), such as BIND and Knot. See docs/reference/certificates.md.
 #
 # DNS_SERVER: the address of the primary name server.
 # TSIG_KEY:   the key for updates, as `hmac-sha256:NAME SECRET`.

@@ -1,4 +1,4 @@
-# A DNS hook for BIND, Knot and other servers with dynamic updates. See docs/how-to/certificates.md.
+# A DNS hook for BIND, Knot and other servers with dynamic updates. See docs/reference/certificates.md.
 configs:
   script:
     namespace: infra

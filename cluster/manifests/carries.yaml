@@ -1,4 +1,4 @@
-# A database with its data, password and settings. See docs/how-to/configs-and-secrets.md and volumes.md.
+# A database with its data, password and settings. See docs/reference/secrets.md and volumes.md.
 configs:
   settings:
     namespace: production

@@ -1,4 +1,4 @@
-# Scrapes all control nodes of one cluster. See docs/how-to/monitoring.md.
+# Scrapes all control nodes of one cluster. See docs/reference/monitoring.md.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -1,5 +1,7 @@
 //! Checks markers of unfinished code, module comments, links of documents and test names in documents.
 
+use std::path::{Path, PathBuf};
+
 use crate::architecture::sources::{root, rust_files};
 
 #[test]
@@ -22,22 +24,64 @@ fn every_module_is_documented() {
 
 #[test]
 fn links_between_documents_have_targets() {
-    let mut pages = vec![root().join("README.md")];
+    let mut pages = ["README.md", "CONTRIBUTING.md", "SECURITY.md"].map(|page| root().join(page)).to_vec();
     collect_pages(&root().join("docs"), &mut pages);
     collect_pages(&root().join("cluster"), &mut pages);
+    let manual = root().join("docs").canonicalize().unwrap();
     for page in pages {
         let text = std::fs::read_to_string(&page).unwrap();
-        for target in text.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
-            let file = target.split('#').next().unwrap_or_default();
-            if file.is_empty() || file.contains("://") {
-                continue;
-            }
-            assert!(page.parent().unwrap().join(file).exists(), "{}: link target {target} does not exist", page.display());
+        for link in text.split("](").skip(1).filter_map(|rest| rest.split(')').next()).filter(|link| !link.contains("://")) {
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
+            assert!(exists(&target, anchor), "{}: link target {link} does not exist", page.display());
+            let is_inside = |path: &Path| path.canonicalize().unwrap().starts_with(&manual);
+            assert!(!is_inside(&page) || is_inside(&target), "{}: the site lacks {link}, so only name the file", page.display());
         }
     }
 }
 
-pub(crate) fn collect_pages(folder: &std::path::Path, pages: &mut Vec<std::path::PathBuf>) {
+#[test]
+fn pages_that_the_code_names_exist() {
+    for source in rust_files("crates") {
+        for rest in source.text.split("docs/").skip(1) {
+            let link = rest.split(|c: char| !c.is_ascii_alphanumeric() && !"/-.#".contains(c)).next().unwrap_or_default();
+            let Some((name, anchor)) = link.split_once(".md") else { continue };
+            let page = root().join(format!("docs/{name}.md"));
+            assert!(exists(&page, anchor.trim_matches(['#', '.'])), "{}: docs/{link} does not exist", source.path);
+        }
+    }
+}
+
+/// Returns whether the file exists, and has a heading for the anchor.
+fn exists(file: &Path, anchor: &str) -> bool {
+    let anchor_of = |heading: &str| {
+        let title = heading.trim_start_matches('#').trim().to_lowercase();
+        title.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c)).collect::<String>().replace(' ', "-")
+    };
+    let has_anchor = |text: String| text.lines().filter(|line| line.starts_with('#')).any(|line| anchor_of(line) == anchor);
+    if anchor.is_empty() { file.exists() } else { std::fs::read_to_string(file).is_ok_and(has_anchor) }
+}
+
+#[test]
+fn the_site_has_each_page() {
+    let manual = root().join("docs");
+    let mut pages = Vec::new();
+    collect_pages(&manual, &mut pages);
+    let summary = std::fs::read_to_string(manual.join("SUMMARY.md")).unwrap();
+    for page in pages.iter().filter_map(|page| page.strip_prefix(&manual).ok()?.to_str()).filter(|page| *page != "SUMMARY.md") {
+        assert!(summary.contains(&format!("]({page})")), "add {page} to docs/SUMMARY.md");
+    }
+}
+
+#[test]
+fn the_guides_take_an_hour() {
+    let mut pages = Vec::new();
+    collect_pages(&root().join("docs/guides"), &mut pages);
+    let words: usize = pages.iter().map(|page| std::fs::read_to_string(page).unwrap().split_whitespace().count()).sum();
+    assert!(words <= 12_000, "the guides have {words} words: move rare cases to the reference");
+}
+
+pub(crate) fn collect_pages(folder: &Path, pages: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
@@ -73,11 +117,14 @@ fn the_readme_shows_the_manifest_that_it_applies() {
 #[test]
 fn only_the_upgrade_guide_describes_older_releases() {
     let mut pages = Vec::new();
-    collect_pages(&root().join("docs/how-to"), &mut pages);
-    for page in pages.iter().filter(|page| !page.ends_with("upgrade.md")) {
+    collect_pages(&root().join("docs/guides"), &mut pages);
+    collect_pages(&root().join("docs/reference"), &mut pages);
+    // The interfaces name the version that each of their parts needs.
+    let allowed = ["upgrade.md", "cli.md", "rest.md", "errors.md", "configuration.md", "manifest.md", "rust-api.md"];
+    for page in pages.iter().filter(|page| !allowed.iter().any(|name| page.ends_with(name))) {
         let text = std::fs::read_to_string(page).unwrap().to_lowercase().replace('\n', " ");
         for phrase in ["cluster version", "older release", "earlier release"] {
-            assert!(!text.contains(phrase), "{}: move the note with '{phrase}' to reference/versions.md", page.display());
+            assert!(!text.contains(phrase), "{}: move the note with '{phrase}' to reference/upgrade.md", page.display());
         }
     }
 }

@@ -42,8 +42,8 @@ class Files(unittest.TestCase):
         call("shellcheck", "--shell=sh", "-", stdin=template_script().encode())
 
     def test_the_guide_shows_the_examples(self) -> None:
-        for name in ("github-trust.yml", "gitlab-trust.yml"):
-            self.assertIn((ROOT / "cluster/ci" / name).read_text(), (ROOT / "docs/how-to/ci-examples.md").read_text())
+        for name, page in (("github-trust.yml", "guides/jobs-in-ci.md"), ("gitlab-trust.yml", "reference/ci.md")):
+            self.assertIn((ROOT / "cluster/ci" / name).read_text(), (ROOT / "docs" / page).read_text())
 
 
 class Pipelines(unittest.TestCase):

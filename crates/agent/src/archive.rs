@@ -1,6 +1,6 @@
 //! Keeps the output of removed instances, in one file for each instance.
 //!
-//! `docs/design/0049-log-archive.md` explains the rules.
+//! `docs/design/observation.md` explains the rules.
 
 mod copy;
 mod deletions;

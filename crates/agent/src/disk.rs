@@ -1,6 +1,6 @@
 //! Keeps the disks of the host from filling: measures free space, records the images that the agent pulls, and deletes them later.
 //!
-//! `docs/design/0042-image-clean-up.md` explains the rules.
+//! `docs/design/runtimes.md#image-clean-up` explains the rules.
 
 mod candidates;
 mod cleaner;

@@ -1,6 +1,6 @@
 //! Exports the output of instances to a collector, at least once. The files of the runtimes and the archive are the buffer.
 //!
-//! `docs/design/0049-log-archive.md` explains the rules.
+//! `docs/design/observation.md` explains the rules.
 
 mod cursor;
 mod follower;

@@ -1,4 +1,4 @@
-//! Provides the uploaded files of mounts. `docs/design/0056-uploads.md` explains the rules.
+//! Provides the uploaded files of mounts. `docs/design/data.md#uploads` explains the rules.
 //!
 //! | upload | the runtime mounts |
 //! |---|---|

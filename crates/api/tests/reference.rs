@@ -80,7 +80,7 @@ on each 13th and on each Friday. This also applies to a step such as `*/2`. With
 | `@monthly` | `0 0 1 * *` |
 | `@yearly`, `@annually` | `0 0 1 1 *` |
 
-`@reboot` and `@every` are errors. [Schedules](../how-to/schedules.md#daylight-saving-time) describes the changes of daylight saving time.";
+`@reboot` and `@every` are errors. [Schedules](jobs.md#daylight-saving-time) describes the changes of daylight saving time.";
 
 fn page() -> String {
     let sections = SECTIONS.iter().map(|section| self::section(section));

@@ -1,7 +1,7 @@
 //! The blobs of stored images: files on each control node, outside Raft.
 //!
 //! [`Disk`] has the files of one control node. [`Blobs`] adds the other control nodes and the state. See
-//! `docs/design/0055-stored-images.md`.
+//! `docs/design/runtimes.md#stored-images`.
 
 mod backup;
 mod blobs;

@@ -156,9 +156,9 @@ fn environment() -> String {
         ("RING_LOG_FORMAT", "`json`: nodes log JSON lines"),
         ("RUST_LOG", "log filter of a node, such as `info` or `ring_server=debug`"),
         ("TRACEPARENT", "trace that the requests of a command continue, in the format of W3C Trace Context"),
-        ("OTEL_EXPORTER_OTLP_*", "collector for the [telemetry](../how-to/telemetry.md) of a node"),
+        ("OTEL_EXPORTER_OTLP_*", "collector for the [telemetry](telemetry.md) of a node"),
         ("OTEL_SERVICE_NAME", "service name in the telemetry of a node"),
-        ("OTEL_*", "[other standard variables](../how-to/telemetry.md#other-standard-variables) for the telemetry of a node"),
+        ("OTEL_*", "[other standard variables](telemetry.md#standard-variables) for the telemetry of a node"),
         ("DOCKER_HOST", "`ring init` and `ring dev` store a `unix://` address in the configuration of a new node"),
         ("NO_COLOR", "any value disables colours"),
     ];

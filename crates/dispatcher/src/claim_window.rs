@@ -1,7 +1,7 @@
 //! Limits the number of agents that have received new instances and have not claimed them yet.
 //!
 //! Messages and log entries cost more than the instances in them. While an agent waits for a ticket, its new instances accumulate
-//! and then share one message, one claim and one report. See docs/design/0035-claim-window.md.
+//! and then share one message, one claim and one report. See docs/design/agents.md#claim-window.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Ends the shutdown delay of instances when no client can reach them any more. See docs/design/0074-short-updates.md.
+//! Ends the shutdown delay of instances when no client can reach them any more. See docs/design/updates.md#events-not-timers.
 //!
 //! Each failure only leaves the delay as it is, so nothing is repeated or stored.
 

@@ -1,5 +1,5 @@
 //! The parts of the network of a host that the cluster network and micro-VMs share: IP forwarding, the programs of the packet
-//! filter, and the meaning of interface names. See docs/design/0047-host-forwarding.md.
+//! filter, and the meaning of interface names. See docs/design/network.md#forwarding.
 //!
 //! All functions act on the network namespace of the calling thread.
 

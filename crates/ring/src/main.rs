@@ -10,7 +10,7 @@ use std::process::ExitCode;
 
 use ring_cli::{Invocation, parse};
 
-/// The allocator of the C library took half of the time of a commit: see docs/design/0027-jemalloc.md.
+/// The allocator of the C library took half of the time of a commit: see docs/design/code.md#memory.
 #[cfg(feature = "jemalloc")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;

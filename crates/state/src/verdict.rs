@@ -32,7 +32,7 @@ pub enum Phase {
     Failed,
 }
 
-/// The reason for a phase. `docs/reference/verdicts.md` describes each value.
+/// The reason for a phase. `docs/reference/statuses.md` describes each value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
     Starting,

@@ -1,4 +1,4 @@
-//! Exports traces, metrics, logs and the output of instances with OTLP: see docs/design/0040-telemetry.md.
+//! Exports traces, metrics, logs and the output of instances with OTLP: see docs/design/observation.md#export.
 //!
 //! A process has at most one [`Telemetry`], as it has one log subscriber. Producers only append to bounded queues.
 

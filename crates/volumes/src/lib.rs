@@ -1,5 +1,5 @@
 //! Runs moves, backups, restores and scheduled snapshots on the leader. Agents read and write the data, and the state machine
-//! checks each step. `docs/design/0052-transfers.md` gives the reasons.
+//! checks each step. `docs/design/data.md#transfers` gives the reasons.
 //!
 //! Moves and updates both fetch images before their instances exist, so that loop is here too.
 

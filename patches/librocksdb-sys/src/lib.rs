@@ -1,4 +1,4 @@
-//! The C interface of RocksDB. See docs/design/0007-building-rocksdb.md.
+//! The C interface of RocksDB. See docs/design/code.md#rocksdb.
 
 #![allow(nonstandard_style)]
 

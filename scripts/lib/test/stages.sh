@@ -36,7 +36,7 @@ lab='package(ring-tests) & test(/^(e2e|faults|cluster::memory)::/) | binary(/^(r
 lab+=' | binary(=image) & test(/^engines::/) | package(ring-benches) & test(/^etcd::/)'
 lab="($lab) - ($machines | $upgrades | $emulated | $kvm | $old_upgrades)"
 default="not ($lab | $upgrades | $old_upgrades | $kvm | $emulated | $machines)"
-lab_second='test(/^e2e::(compose|databases|broken_engine|hung_services|ingress|network|volumes|stored_images|image_clean_up|registry)::/)'
+lab_second='test(/^e2e::(guides|compose|databases|broken_engine|hung_services|ingress|network|volumes|stored_images|image_clean_up|registry)::/)'
 long='test(random_histories) | package(ring-tests) & test(/^cluster::/) - test(/^cluster::(api|ci|jobs|joining|rollouts|single_host)::/)'
 
 prepare_machine() {

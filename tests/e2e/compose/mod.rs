@@ -8,6 +8,5 @@ mod identity;
 mod life;
 mod projects;
 mod stages;
-mod tutorial;
 
 const HOSTS: [&str; 3] = ["h1", "h2", "h3"];

@@ -227,7 +227,7 @@ fn dump(database: &Database) -> Result<()> {
     let copy = Bank::new(&database.lab, "loaded", 5434);
     cluster.wait_status(&cluster.apply_one(copy.worker()?)?, "running")?;
     copy.query("SELECT 1")?;
-    let (_, section) = include_str!("../../../docs/how-to/backups.md").split_once("### Load a dump").unwrap();
+    let (_, section) = include_str!("../../../docs/reference/backups.md").split_once("### Load a dump").unwrap();
     let recipe = section.split("```").nth(1).unwrap().trim_start_matches("sh").replace(" -U postgres shop", "");
     let recipe = recipe.replace("shop/db-data", "test/bank").replace("shop/db ", "test/loaded ").replace("shop/", "test/");
     let shell = cluster.cli().clone().binary("sh".as_ref()).in_dir(database.lab.dir());

@@ -1,4 +1,4 @@
-//! Limits the handshakes that a control node works on. See docs/design/0073-overload.md.
+//! Limits the handshakes that a control node works on. See docs/design/raft.md#overload.
 
 use std::pin::pin;
 use std::time::Duration;

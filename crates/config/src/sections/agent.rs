@@ -15,18 +15,18 @@ section! {
                 .default("never");
         gpus: Option<Vec<String>> =>
             key(
-                "[GPUs](../how-to/devices.md#gpus) that this node offers; without this key, the agent detects NVIDIA GPUs",
+                "[GPUs](runtimes.md#gpus-and-devices) that this node offers; without this key, the agent detects NVIDIA GPUs",
                 r#"["/dev/dri/renderD128"]"#,
             )
             .kind("list of NVIDIA UUIDs or indexes, CDI names and device paths");
         kill_on_memory_stall: Option<bool> =>
-            key("kill the instance that makes this host [stall for lack of memory](../how-to/servers.md#memory-stalls)", "false")
+            key("kill the instance that makes this host [stall for lack of memory](nodes.md#memory-pressure)", "false")
                 .default("true");
         max_instances: Option<u32> =>
             key("highest number of instances on this node; further ones wait for another node", "110").default("no limit");
         min_free_disk: Option<Memory> =>
             key(
-                "free space below which the node reports [disk pressure](../how-to/disk-space.md#disk-pressure); `\"0\"`: \
+                "free space below which the node reports [disk pressure](nodes.md#disk-space); `\"0\"`: \
                  never",
                 r#""20Gi""#,
             )

@@ -6,7 +6,7 @@ use crate::section::section;
 section! {
     /// `[server.dashboard]`
     pub struct DashboardSection {
-        enabled: bool = true => key("serve the [dashboard](../how-to/dashboard.md) at `/ui/`", "false").default("true");
+        enabled: bool = true => key("serve the [dashboard](monitoring.md#dashboard) at `/ui/`", "false").default("true");
         // Any text is accepted, because an invalid address must not prevent the start.
         listen_address: Option<String> =>
             key(

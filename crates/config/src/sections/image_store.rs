@@ -13,7 +13,7 @@ section! {
     #[serde(deny_unknown_fields)]
     pub struct ImageStoreSection {
         directory: Option<PathBuf> =>
-            key("folder of the [stored images](../how-to/images.md); no other control node may use it", r#""/srv/ring-images""#)
+            key("folder of the [stored images](images.md); no other control node may use it", r#""/srv/ring-images""#)
                 .default("blobs in the data directory");
         #[serde(deserialize_with = "size")]
         quota: Option<Memory> =>

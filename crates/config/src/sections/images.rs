@@ -14,7 +14,7 @@ section! {
     #[serde(deny_unknown_fields)]
     pub struct ImagesSection {
         clean_up: Option<bool> =>
-            key("[delete unused images](../how-to/disk-space.md) that ring has pulled with Docker or Podman", "false")
+            key("[delete unused images](nodes.md#disk-space) that ring has pulled with Docker or Podman", "false")
                 .default("true");
         #[serde(deserialize_with = "span")]
         keep_unused: Option<Span> => key("time after its last use at which an image is deleted", r#""2d""#).default("7d");

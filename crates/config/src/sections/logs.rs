@@ -13,7 +13,7 @@ section! {
     pub struct LogsSection {
         #[serde(deserialize_with = "span")]
         keep: Option<Span> =>
-            key("time for which the node [keeps the output](../how-to/logs-and-exec.md#archive) of a removed instance", r#""2d""#)
+            key("time for which the node [keeps the output](logs.md#archive) of a removed instance", r#""2d""#)
                 .default("7d");
         #[serde(deserialize_with = "size")]
         max_size: Option<Memory> =>

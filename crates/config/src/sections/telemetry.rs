@@ -24,7 +24,7 @@ section! {
         #[serde(flatten)]
         signal: Signal => Flattened;
         sampler: Option<Setting> =>
-            key("[selection of traces](../how-to/telemetry.md#sampling)", r#""ratio:0.1""#).default("parent_based_always_on");
+            key("[selection of traces](telemetry.md#traces)", r#""ratio:0.1""#).default("parent_based_always_on");
     }
 }
 
@@ -41,7 +41,7 @@ section! {
     /// The keys that all signals have in common.
     pub struct Signal {
         enabled: bool =>
-            key("[export this signal](../how-to/telemetry.md); an agent exports only `logs` and `workload_logs`", "true")
+            key("[export this signal](telemetry.md); an agent exports only `logs` and `workload_logs`", "true")
                 .default("false");
         endpoint: Option<Setting> =>
             key("address of the collector; with `http/protobuf`, the default has the port 4318", r#""https://otel.example.com""#)

@@ -2,7 +2,7 @@
 //!
 //! A canary fails if its share of errors exceeds that of the old version by more than `max_error_rate`, and chance is no likely
 //! explanation. An outage of both versions raises both shares, so it fails no canary. A canary with few requests gets no
-//! margin for chance in the last check if at least half of them have failed. Design record 51 gives the reasons.
+//! margin for chance in the last check if at least half of them have failed. docs/design/updates.md gives the reasons.
 
 use ring_state::{Action, CanaryStep, Deployment, State};
 use ring_types::traffic::{Comparison, Counts, Observation};

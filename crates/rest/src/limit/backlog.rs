@@ -1,4 +1,4 @@
-//! Refuses requests at once when the store has more of them than it can finish in a second. See docs/design/0073-overload.md.
+//! Refuses requests at once when the store has more of them than it can finish in a second. See docs/design/raft.md#overload.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -17,7 +17,7 @@ Requests and replies are JSON. Times are RFC 3339 in UTC. Requests have the head
 - **Revisions.** `Ring-Revision` is the log index of a read. `revision` in a reply is the log index of the change.
 - **Wait for a change.** Send `GET /deployments` or `GET /deployments/{id}` with `Prefer: wait=10`. The reply has an `ETag`. Send it in
   `If-None-Match` with the next request. The next reply arrives when the content changes, or has the status 304 after 10 seconds, the maximum.
-- **Proxies.** A request for `GET /deployments` [delays the stop](../how-to/workers.md#avoid-failed-requests) of old instances. The header
+- **Proxies.** A request for `GET /deployments` [delays the stop](workers.md#avoid-failed-requests) of old instances. The header
   `Ring-Sends-No-Traffic` prevents this.
 - **Errors** are `application/problem+json` (RFC 9457) with a stable `code`; see [errors](errors.md). A 422 lists all invalid fields. A 429
   or 503 contains the time of the next attempt in `Retry-After`.

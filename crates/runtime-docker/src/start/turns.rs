@@ -1,6 +1,6 @@
 //! Limits the number of starts that an engine works on. Without a limit, they share the processors and all finish late.
 //!
-//! See `docs/design/0061-container-starts.md` for the measurements.
+//! See `docs/design/runtimes.md#container-starts` for the measurements.
 
 use std::pin::pin;
 use std::time::Duration;

@@ -10,7 +10,7 @@ use super::mounts::volume;
 use super::{FOLLOW, Make, launch, outcome, remove_completely, texts};
 use crate::Runtime;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/limits-of-micro-vms.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/micro-vms.md");
 const HEAD: &str = "| observed feature | Docker | micro-VM |\n|---|---|---|\n";
 const REJECTED: &str = "`ring apply` rejects it";
 

@@ -1,4 +1,4 @@
-//! The threads that keep Raft and the handshakes apart from sessions and requests. See docs/design/0073-overload.md.
+//! The threads that keep Raft and the handshakes apart from sessions and requests. See docs/design/raft.md#overload.
 
 use std::io;
 use std::thread::JoinHandle;

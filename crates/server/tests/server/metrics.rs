@@ -41,7 +41,7 @@ async fn rules_dashboard_and_documents_match_the_reply() {
     for file in [
         include_str!("../../../../cluster/monitoring/alerts.yml"),
         include_str!("../../../../cluster/monitoring/grafana-dashboard.json"),
-        include_str!("../../../../docs/how-to/monitoring.md"),
+        include_str!("../../../../docs/reference/monitoring.md"),
     ] {
         let used = metric_names(file);
         assert!(!used.is_empty());

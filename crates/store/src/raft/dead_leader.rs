@@ -1,6 +1,6 @@
 //! Elections before the election timeout, when a majority sees that the process, the host or the port of the leader has failed.
 //!
-//! See docs/design/0034-dead-leader.md.
+//! See docs/design/raft.md#dead-leader.
 
 use std::cmp::Reverse;
 use std::sync::{Arc, Weak};

@@ -1,4 +1,4 @@
-//! Unpacks uploaded files, and merges them into volumes. `docs/design/0056-uploads.md` explains the rules.
+//! Unpacks uploaded files, and merges them into volumes. `docs/design/data.md#uploads` explains the rules.
 //!
 //! The caller runs one operation at a time for each volume.
 

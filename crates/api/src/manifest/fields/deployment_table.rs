@@ -78,8 +78,8 @@ table! {
         "Created if it does not exist. This requires the permission `namespaces:write`. `ring apply` takes the default from \
          `-n` or the context.", namespace;
     "image": TEXT, "required, except with `build` or `process`",
-        "Image reference. `ring.internal/NAME:TAG` is an image that the cluster [stores](../how-to/images.md) for the namespace. \
-         The runtime `process` uses none.", image, write unless_default, since StoredImages if has_stored_image;
+        "Image reference. `ring.internal/NAME:TAG` is an image that the cluster [stores](images.md#stored-images) for the \
+         namespace. The runtime `process` uses none.", image, write unless_default, since StoredImages if has_stored_image;
     "build": Either(&[BUILD.shape(), PATH]), "none",
         "Only for the command line. With this field, `image` is the tag of the result in the local engine.", client_only;
     "runtime": Words(RuntimeKind::WORDS), "`docker`",
@@ -137,7 +137,7 @@ table! {
     "stop_signal": TEXT.such_as(&["SIGQUIT"]), "the image's own, or `SIGTERM`",
         "Name or number of the signal that asks an instance to stop.", stop_signal, read process::stop_signal, since ProcessOptions;
     "stop_on_disconnect": DURATION, "none",
-        "A disconnected node [stops its instances](../how-to/nodes.md#stop-instances-on-disconnect) after this time. At least \
+        "A disconnected node [stops its instances](nodes.md#stop-instances-on-disconnect) after this time. At least \
          `10s`.", stop_on_disconnect, since StopOnDisconnect;
     "schedule": Either(&[SCHEDULE.shape(), TEXT.such_as(&["30 2 * * *"])]), "none",
         "Only for jobs. ring creates a run at each scheduled time. The name of the job has at most 60 characters.",

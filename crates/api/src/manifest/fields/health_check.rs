@@ -45,7 +45,8 @@ table! {
     "min_healthy_time": DURATION, "`10s`", "Time for which the check has to pass before the instance is ready.", min_healthy_time;
     "start_period": DURATION, "`0s`", "Failures within this time after the start do not count.", start_period;
     "start_interval": DURATION, "none",
-        "Time between probes within `start_period`, until one passes. It selects the [timing of Compose](compose.md#health-checks).",
+        "Time between probes within `start_period`, until one passes. It selects the \
+         [timing of Compose](health-checks.md#timing-of-compose).",
         start_interval, since StartInterval;
 }
 

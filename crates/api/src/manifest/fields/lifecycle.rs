@@ -37,7 +37,7 @@ impl FromNode for RestartFields {
 table! {
     UPDATE: UpdatePolicy = UpdatePolicy { parallelism, order, deadline, canary, stop_delay },
     "Update",
-    "The pace of [rolling updates](../how-to/workers.md#pace-of-an-update). A change of these fields replaces no instance.";
+    "The pace of [rolling updates](workers.md#rolling-updates). A change of these fields replaces no instance.";
     "parallelism": Either(&[integer(1, MAX_REPLICAS), PERCENTAGE]), "1",
         "Maximum number of slots that are replaced at the same time. A percentage of the replicas is rounded up.", parallelism;
     "order": Words(UpdateOrder::WORDS), "`start_first`",

@@ -9,7 +9,7 @@ use crate::manifest::table::{FieldPath, FromNode, Reader, table};
 table! {
     LOGS: LogPolicy = LogPolicy { archive, export },
     "Logs",
-    "Switch these off for output that must not [outlive its instance](../how-to/logs-and-exec.md).";
+    "Switch these off for output that must not [outlive its instance](logs.md).";
     "archive": Boolean, "`true`", "The node keeps the output of removed instances.", archive;
     "export": Boolean, "`true`", "A node with `[server.telemetry.workload_logs]` sends the output to its collector.", export;
 }

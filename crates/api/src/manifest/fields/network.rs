@@ -51,7 +51,7 @@ table! {
     "aliases": list(&[TEXT]).at_most(MAX_ALIASES), "none",
         "More host names of the deployment, inside its namespace. Not with mode `host`.", aliases, since Aliases;
     "resolve": resolve::SHAPE, "`ready`",
-        "The names answer with the ready instances, or with a [stable address](../how-to/networking.md#stable-names).",
+        "The names answer with the ready instances, or with a [stable address](network.md#stable-names).",
         stable_name, read resolve::read, write resolve::write, since StableNames;
     "round_robin": Boolean, "`false`", "A stable name answers with the addresses of all instances, ready or not.",
         round_robin, write unless_default, since RoundRobin;

@@ -19,7 +19,7 @@ pub(crate) struct ReleaseFields {
 table! {
     input RELEASE: ReleaseFields = ReleaseFields { name, on_failure, watch },
     "Release",
-    "Gives the deployments and configs of the manifest a common [history](../how-to/releases.md). They must be in one namespace.";
+    "Gives the deployments and configs of the manifest a common [history](releases.md). They must be in one namespace.";
     "name": NAME, REQUIRED, "Unique in the namespace.", name;
     "on_failure": Words(OnReleaseFailure::WORDS), "`keep`",
         "With `rollback`, the leader returns to the last successful release when a job, an update or a canary fails.", on_failure;
@@ -49,7 +49,7 @@ impl FromNode for ReleasePolicy {
 table! {
     CANARY: CanaryPolicy = CanaryPolicy { replicas, weight, duration, max_error_rate, keep_previous },
     "Canary",
-    "The new version first runs [beside all old instances](../how-to/releases.md). Blue-green is `replicas: 100%` with `weight: 0`.";
+    "The new version first runs [beside all old instances](releases.md). Blue-green is `replicas: 100%` with `weight: 0`.";
     "replicas": Either(&[integer(1, MAX_REPLICAS), PERCENTAGE]), "1",
         "Number of new instances before the promotion. A percentage of the replicas is rounded up.", replicas;
     "weight": integer(0, 100), "10", "Percentage of the clients of `routes` that reach the new version.", weight;

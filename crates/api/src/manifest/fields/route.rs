@@ -55,12 +55,12 @@ table! {
         instance_tls, allow, basic_auth, rate_limit, compress, response_headers, unavailable_page,
     },
     "Route",
-    "[Publishes a port](../how-to/publish-a-service.md) on all ingress nodes. With protocol `tcp`, only `port`, `listen`, \
+    "[Publishes a port](ingress.md) on all ingress nodes. With protocol `tcp`, only `port`, `listen`, \
      `proxy_protocol` and `allow` apply. A redirect has no `port`, `protocol`, `instance_tls`, `strip_path`, `timeout`, \
      `compress` and `unavailable_page`.";
     "host": TEXT.such_as(&["shop.example.com", "*.example.com"]), "required, except for `tcp`",
         "DNS name. Upper case, a final dot and international names are valid. A wildcard matches one part, and needs \
-         a [DNS zone](../how-to/certificates.md#wildcards-and-private-hosts), `certificate` or `tls: false`.", host;
+         a [DNS zone](certificates.md#wildcards-and-private-hosts), `certificate` or `tls: false`.", host;
     "path": ABSOLUTE_PATH, "`/`",
         "Prefix of whole segments. The longest one wins. No percent-encoding, patterns or dot segments.", path;
     "port": PORT_NUMBER, "required, except with `redirect`", "Port of the instances. It needs no entry in `ports`.", port;
@@ -80,7 +80,7 @@ table! {
         "Maximum time between the end of a request and the start of its response. At most `24h`.", timeout;
     "instance_tls": INSTANCE_TLS.shape(), "none", "Only for `https`, `h2` and `grpcs`.", instance_tls, since InstanceTls;
     "allow": list(&[NETWORK]).at_most(RouteRules::MAX_NETWORKS), "all clients",
-        "Clients with other addresses get status 403. See [rules](../how-to/route-rules.md).", allow, since RouteRules;
+        "Clients with other addresses get status 403. See [rules](ingress.md#rules).", allow, since RouteRules;
     "basic_auth": NAME, "none", "Secret with lines `USER:PASSWORD`. Other requests get status 401.", basic_auth, since RouteRules;
     "rate_limit": RATE_LIMIT.shape(), "none", "Further requests of a client get status 429.", rate_limit, since RouteRules;
     "compress": Boolean, "`false`", "Compresses text with gzip.", compress, write unless_default, since RouteRules;

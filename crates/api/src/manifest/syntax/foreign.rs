@@ -2,7 +2,7 @@
 
 use super::tree::Node;
 
-const GUIDE: &str = "docs/how-to/coming-from.md compares both formats";
+const GUIDE: &str = "docs/reference/coming-from.md compares both formats";
 
 /// The next step for a text in HCL, the language of Nomad. The YAML parser would report a misleading error.
 pub(crate) fn explain_text(text: &str) -> Option<String> {

@@ -3,7 +3,7 @@
 # Holds the lock of this host while lines arrive, and until a started installation has ended. Variables: owner, staged.
 # The kernel releases the lock with this process, so none can remain.
 if [ ! -d /run/systemd/system ] || ! command -v flock >/dev/null; then
-    echo "it needs Linux with systemd and flock; docs/how-to/cluster-setup.md describes other hosts" >&2
+    echo "it needs Linux with systemd and flock; docs/reference/install.md describes other hosts" >&2
     exit 1
 fi
 file=/run/ring-host.lock

@@ -1,4 +1,4 @@
-//! `ring host`: installs, upgrades, reboots and removes hosts over SSH. See docs/design/0071-hosts.md.
+//! `ring host`: installs, upgrades, reboots and removes hosts over SSH. See docs/design/agents.md#changing-hosts.
 
 mod add;
 mod downtime;

@@ -14,7 +14,7 @@ use super::remote::{Host, STAGED, STAGED_DIR};
 use crate::amounts::format_bytes;
 use crate::error::CliError;
 
-const OTHER_RELEASE: &str = "name a release for this host with --from FOLDER; docs/how-to/install.md says how to build one";
+const OTHER_RELEASE: &str = "name a release for this host with --from FOLDER; docs/reference/install.md says how to build one";
 
 #[derive(Debug, Args)]
 pub(super) struct SourceArgs {
@@ -133,7 +133,7 @@ impl Programs {
 impl Staged {
     /// An older program cannot read the data of the cluster.
     pub(super) fn check_not_older(&self, host: &Host, running: &str, level: u32) -> Result<(), CliError> {
-        let hint = "use a newer ring, or name a newer release with --from; docs/how-to/upgrade.md describes a downgrade";
+        let hint = "use a newer ring, or name a newer release with --from; docs/reference/upgrade.md describes a downgrade";
         if running.parse().is_ok_and(|running: semver::Version| self.version.cmp_precedence(&running).is_lt()) {
             return Err(host.error(format!("{self} is older than {running} in the cluster"), hint));
         }

@@ -29,10 +29,7 @@ pub(super) async fn make_plan<'a>(
     let args = setup.args;
     if let Some(fleet) = fleet.filter(|fleet| !fleet.status.quorum) {
         let message = format!("cluster {} has no quorum, so no host can join", fleet.status.id);
-        return Err(CliError::failed(
-            message,
-            "start its control nodes, or see docs/how-to/control-nodes.md#recover-from-quorum-loss",
-        ));
+        return Err(CliError::failed(message, "start its control nodes, or see docs/reference/recovery.md#loss-of-the-quorum"));
     }
     let roles = all_or_none(setup.hosts.iter().map(|host| check_host(args, fleet, host)), UNCHANGED)?;
     let (members, new): (Vec<_>, Vec<_>) = setup.hosts.iter().zip(roles).partition(|(_, roles)| roles.is_some());

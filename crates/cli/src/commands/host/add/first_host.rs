@@ -46,7 +46,7 @@ pub(super) async fn earlier_result(setup: &Setup<'_>) -> Result<Option<Fleet>, C
             Ok(fleet) if remembered.restored.as_ref() == Some(&fleet.status.generation) => Ok(Some(fleet)),
             _ => Err(host.error(
                 "it still belongs to a cluster, and a restore needs empty hosts",
-                "see docs/how-to/recovery.md for the loss of single hosts",
+                "see docs/guides/data.md for the loss of single hosts",
             )),
         },
         (None, None) if has_context => {
@@ -60,7 +60,7 @@ pub(super) async fn earlier_result(setup: &Setup<'_>) -> Result<Option<Fleet>, C
         (None, Some(_)) => {
             if has_context && answers(&setup.context.target()?).await {
                 let message = format!("the cluster of the context '{name}' still answers, so no host was changed");
-                return Err(CliError::failed(message, "switch its hosts off first; for a drill, see docs/how-to/recovery.md"));
+                return Err(CliError::failed(message, "switch its hosts off first; for a drill, see docs/reference/recovery.md"));
             }
             restore_options(setup, &mut Job::default()).map(|()| None)
         }
