@@ -269,7 +269,8 @@ impl<'a> TestBed<'a> {
             "Name": name,
             "TaskTemplate": {
                 "ContainerSpec": { "Image": self.image_id, "Command": case.command() },
-                "RestartPolicy": { "Condition": "none" },
+                // Swarm may replace a failed task, as ring does. Otherwise one failure ends the whole measurement.
+                "RestartPolicy": { "Condition": "on-failure" },
                 "Networks": networks,
             },
             "Mode": mode,
