@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::commands::{
@@ -38,11 +39,19 @@ pub(crate) fn command() -> clap::Command {
 /// Parses a command line. Its first word is the program name.
 pub(crate) fn parse(line: &[OsString]) -> Result<Cli, clap::Error> {
     let width = stdout_info().width.or_else(|| env_var("COLUMNS")?.parse().ok());
-    let mut tree = help::with_groups(command(), width.unwrap_or(HELP_WIDTH));
+    let width = width.unwrap_or(HELP_WIDTH);
+    let mut tree = command().term_width(width);
     let for_help = help::as_option(&tree, line);
     let line = for_help.as_deref().unwrap_or(line);
     let moved = namespace_option::move_to_command(&tree, line);
-    let matches = tree.try_get_matches_from_mut(moved.as_deref().unwrap_or(line))?;
+    let line = moved.as_deref().unwrap_or(line);
+    let matches = tree.try_get_matches_from_mut(line).or_else(|error| match error.kind() {
+        // Rendering the groups would delay each command, so only a request for help pays for it.
+        ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+            help::with_groups(command(), width).try_get_matches_from(line)
+        }
+        _ => Err(error),
+    })?;
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut tree))
 }
 
