@@ -48,7 +48,7 @@ fn every_manifest_of_the_documentation_and_the_examples_is_valid() {
             count += 1;
         }
     }
-    assert!(count > 12, "only {count} manifests");
+    assert!(count > 20, "only {count} manifests");
 }
 
 #[test]
