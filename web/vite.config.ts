@@ -50,7 +50,7 @@ export default defineConfig({
   base: "/ui/",
   plugins: [terminalStyles, licences, sizeLimit],
   build: {
-    outDir: "../crates/dashboard/dist",
+    outDir: "../crates/control/dashboard/dist",
     emptyOutDir: true,
     target: "es2022",
     cssTarget: ["chrome123", "firefox124", "safari17.5"],

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::architecture::sources::{crate_names, root};
+use crate::architecture::sources::crates;
 
 /// Each crate, and the project crates that it may depend on. All other dependencies are forbidden.
 const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
@@ -145,14 +145,14 @@ const WITHOUT_STORE: &[&str] = &[
 const FOR_TESTS: [&str; 3] = ["testkit", "guard", "features"];
 
 fn dependencies(name: &str) -> BTreeSet<String> {
-    let text = std::fs::read_to_string(root().join("crates").join(name).join("Cargo.toml")).unwrap();
+    let text = std::fs::read_to_string(crates()[name].join("Cargo.toml")).unwrap();
     let manifest: toml::Table = text.parse().unwrap();
     manifest.get("dependencies").and_then(toml::Value::as_table).map(|t| t.keys().cloned().collect()).unwrap_or_default()
 }
 
 #[test]
 fn crates_have_only_allowed_dependencies() {
-    for name in crate_names().iter().filter(|name| !FOR_TESTS.contains(&name.as_str())) {
+    for name in crates().keys().filter(|name| !FOR_TESTS.contains(&name.as_str())) {
         let (_, allowed) =
             PROJECT_DEPENDENCIES.iter().find(|(n, _)| n == name).unwrap_or_else(|| panic!("add crate {name} to edges.rs"));
         let ours: BTreeSet<_> = dependencies(name).iter().filter_map(|d| d.strip_prefix("ring-").map(str::to_owned)).collect();
@@ -164,7 +164,7 @@ fn crates_have_only_allowed_dependencies() {
 
 #[test]
 fn test_support_is_for_tests() {
-    for name in crate_names().into_iter().filter(|name| name != "testkit") {
+    for name in crates().into_keys().filter(|name| name != "testkit") {
         for support in FOR_TESTS.map(|support| format!("ring-{support}")) {
             assert!(!dependencies(&name).contains(&support), "{name} may use {support} only as a dev-dependency");
         }
@@ -174,7 +174,7 @@ fn test_support_is_for_tests() {
 #[test]
 fn big_libraries_have_one_owner() {
     for (library, owners) in LIBRARY_OWNERS {
-        for name in crate_names().iter().filter(|n| !owners.contains(&n.as_str()) && !FOR_TESTS.contains(&n.as_str())) {
+        for name in crates().keys().filter(|n| !owners.contains(&n.as_str()) && !FOR_TESTS.contains(&n.as_str())) {
             assert!(!dependencies(name).contains(*library), "{name} depends on {library}, but only {owners:?} may");
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use crate::architecture::sources::{crate_names, root, rust_files};
+use crate::architecture::sources::{crates, root, rust_files};
 
 /// Each dependency of the selected tests with its features. `cargo tree` merges build dependencies with equal ones of the program,
 /// so it cannot compare them.
@@ -19,8 +19,8 @@ fn dependencies(selection: &[&str]) -> BTreeSet<String> {
 #[test]
 fn each_crate_tests_with_the_features_of_the_workspace() {
     let all = dependencies(&["--workspace"]);
-    for name in crate_names() {
-        let own = dependencies(&["--manifest-path", &format!("crates/{name}/Cargo.toml")]);
+    for (name, folder) in crates() {
+        let own = dependencies(&["--manifest-path", folder.join("Cargo.toml").to_str().unwrap()]);
         let others: Vec<_> = own.difference(&all).collect();
         let repair = "run `cargo hakari generate`, or add a missing feature of a ring crate to the dev-dependencies";
         assert!(others.is_empty(), "the tests of {name} would build {others:?} again: {repair}");

@@ -10,9 +10,9 @@ use crate::architecture::sources::{Source, rust_files};
 
 /// The sources of a crate, and the part of them that must have no circle.
 const CHECKED: [(&str, &str); 3] = [
-    ("crates/cli/src", "crates/cli/src"),
-    ("crates/config/src", "crates/config/src"),
-    ("crates/api/src", "crates/api/src/manifest"),
+    ("crates/client/cli/src", "crates/client/cli/src"),
+    ("crates/core/config/src", "crates/core/config/src"),
+    ("crates/core/api/src", "crates/core/api/src/manifest"),
 ];
 
 /// Longest chain of re-exports. It also ends the search for `use name::name` of another crate, which refers to itself.

@@ -3,7 +3,7 @@
 
 use crate::architecture::sources::rust_files;
 
-const PURE: &[&str] = &["crates/types/src", "crates/state/src", "crates/planner/src"];
+const PURE: &[&str] = &["crates/core/types/src", "crates/core/state/src", "crates/control/planner/src"];
 
 const IMPURE: &[&str] = &[
     "SystemTime",
@@ -34,8 +34,8 @@ fn the_pure_crates_are_pure() {
 #[test]
 fn only_the_output_module_prints() {
     for source in rust_files("crates") {
-        let may_print = source.path.starts_with("crates/cli/src/output")
-            || source.path.starts_with("crates/testkit/")
+        let may_print = source.path.starts_with("crates/client/cli/src/output")
+            || source.path.starts_with("crates/tests/testkit/")
             || source.path.contains("/tests/")
             || source.path.contains("/benches/")
             || source.path.contains("/examples/")
@@ -43,7 +43,7 @@ fn only_the_output_module_prints() {
             || source.path.ends_with("build.rs");
         for (line, text) in source.code_lines().filter(|_| !may_print) {
             let prints = ["println!", "print!(", "eprintln!", "eprint!("].iter().any(|word| text.contains(word));
-            assert!(!prints, "{}:{line} prints: move the output to crates/cli/src/output", source.path);
+            assert!(!prints, "{}:{line} prints: move the output to crates/client/cli/src/output", source.path);
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Reads the source files of the repository.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Returns the root directory of the repository.
@@ -49,10 +50,10 @@ fn collect_files(folder: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// Returns the names of the folders below `crates/`.
-pub(crate) fn crate_names() -> Vec<String> {
-    let entries = std::fs::read_dir(root().join("crates")).unwrap();
-    let mut names: Vec<_> = entries.map(|e| e.unwrap().file_name().into_string().unwrap()).collect();
-    names.sort();
-    names
+/// Returns the folder of each crate by its name, such as `crates/core/api` for `api`.
+pub(crate) fn crates() -> BTreeMap<String, PathBuf> {
+    let entries = |folder: PathBuf| std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let members = |one: PathBuf| if one.join("Cargo.toml").exists() { vec![one] } else { entries(one).collect() };
+    let folders = entries(root().join("crates")).flat_map(members);
+    folders.map(|folder| (folder.file_name().unwrap().to_str().unwrap().to_owned(), folder)).collect()
 }

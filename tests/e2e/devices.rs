@@ -12,8 +12,8 @@ use serde_json::json;
 use crate::e2e::lab_cluster::container;
 
 /// The tests of Podman use the same script and output.
-const SCRIPT: &str = include_str!("../../crates/runtime-docker/tests/options.sh");
-const OUTPUT: &str = include_str!("../../crates/runtime-docker/tests/options.txt");
+const SCRIPT: &str = include_str!("../../crates/runtimes/runtime-docker/tests/options.sh");
+const OUTPUT: &str = include_str!("../../crates/runtimes/runtime-docker/tests/options.txt");
 
 /// Creates a device file that returns zeros.
 fn make_device(path: &Path) -> String {
