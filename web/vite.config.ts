@@ -50,7 +50,7 @@ export default defineConfig({
   base: "/ui/",
   plugins: [terminalStyles, licences, sizeLimit],
   build: {
-    outDir: "../crates/control/dashboard/dist",
+    outDir: "../crates/ring/dashboard",
     emptyOutDir: true,
     target: "es2022",
     cssTarget: ["chrome123", "firefox124", "safari17.5"],

@@ -40,6 +40,7 @@ fn only_the_output_module_prints() {
             || source.path.contains("/benches/")
             || source.path.contains("/examples/")
             || source.path.ends_with("/tests.rs")
+            || source.path.contains("/build/")
             || source.path.ends_with("build.rs");
         for (line, text) in source.code_lines().filter(|_| !may_print) {
             let prints = ["println!", "print!(", "eprintln!", "eprint!("].iter().any(|word| text.contains(word));

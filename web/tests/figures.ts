@@ -29,7 +29,7 @@ function printTable(headings: string[], rows: string[][]) {
 
 test("page sizes and load times", async ({ page, context }) => {
   test.setTimeout(600_000);
-  const dist = `${ROOT}/crates/control/dashboard/dist`;
+  const dist = `${ROOT}/crates/ring/dashboard`;
   const files = ["index.html", ...readdirSync(`${dist}/assets`).map((name) => `assets/${name}`)];
   const sizes = files.map((file) => {
     const content = readFileSync(`${dist}/${file}`);

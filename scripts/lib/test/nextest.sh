@@ -3,7 +3,7 @@
 
 # Lab tests that may run a second time. Never add the simulation, the fault runner or a check for lost data: a rare failure is their result.
 repeatable='^ring-tests::tests e2e::(network|ingress|broken_engine|devices|every_node|exec|health|hung_services|job_guide|lab|registry|uninterrupted_update)::'
-repeatable+='|^ring-tunnel::devices |^ring-image::image engines::|^ring-runtime-vm::runtime_vm net::'
+repeatable+='|^ring-tunnel::devices |^ring-cli::cli push::engines::|^ring-runtime-vm::runtime_vm net::'
 
 # nextest NAME FILTER: writes the results to `$logs/NAME`, and the first lines of each failure to `$logs/NAME.failures`.
 nextest() {

@@ -33,7 +33,7 @@ machines='package(ring-tests) & test(/^e2e::servers::machine::/)'
 old_upgrades='package(ring-tests) & test(/^(cluster::upgrades|e2e)::.*older_release/)'
 upgrades="test(/^(cluster::upgrades|e2e::servers::upgrade)::/) - ($old_upgrades)"
 lab='package(ring-tests) & test(/^(e2e|faults|cluster::memory)::/) | binary(/^(runtime_docker|runtime_vm|guest|devices)$/)'
-lab+=' | binary(=image) & test(/^engines::/) | package(ring-benches) & test(/^etcd::/)'
+lab+=' | binary(=cli) & test(/^push::engines::/) | package(ring-benches) & test(/^etcd::/)'
 lab="($lab) - ($machines | $upgrades | $emulated | $kvm | $old_upgrades)"
 default="not ($lab | $upgrades | $old_upgrades | $kvm | $emulated | $machines)"
 lab_second='test(/^e2e::(guides|compose|databases|broken_engine|hung_services|ingress|network|volumes|stored_images|image_clean_up|registry)::/)'

@@ -5,7 +5,7 @@ import { Cluster, OUTPUT, ROOT } from "./cluster";
 
 /** Serves the current build with the headers of the server, so a change of the page needs no new program. */
 async function serveLocalFiles(page: Page) {
-  const dist = `${ROOT}/crates/control/dashboard/dist`;
+  const dist = `${ROOT}/crates/ring/dashboard`;
   await page.context().grantPermissions(["local-network-access"]);
   await page.route("**/ui/assets/*", (route) => {
     const path = dist + route.request().url().split("/ui")[1];

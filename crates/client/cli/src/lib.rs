@@ -28,6 +28,7 @@ pub mod output;
 mod password;
 mod passwords;
 mod platform;
+pub mod push;
 mod reference;
 mod resolve;
 mod rows;

@@ -15,6 +15,7 @@ mod names;
 mod network;
 mod plans;
 mod projects;
+mod push;
 mod reference;
 mod releases;
 mod resources;

@@ -6,7 +6,6 @@ use ring_ca::pki::{CertificateIssuer, SecretKey};
 use ring_dispatcher::{
     AgentClient, ChangeNotifier, ExecClient, ForeignReports, HeartbeatForwarder, LogClient, SecurityPolicy, SessionRegistry,
 };
-use ring_oidc::Issuers;
 use ring_proto::state_digest::StateDigest;
 use ring_store::Store;
 use ring_types::{ClusterId, MemberId, NodeId, Span};
@@ -17,6 +16,7 @@ use super::audit::AuditRecorder;
 use super::auth::{LastUsedRecorder, LoginLimiter, Passwords};
 use super::limit::{Backlog, CallerLimiter, CallerLimits};
 use crate::metrics::Collector;
+use crate::oidc::Issuers;
 use crate::rejection_metrics::RejectionMetrics;
 
 /// The components that request handlers use.

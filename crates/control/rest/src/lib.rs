@@ -20,6 +20,7 @@ mod http_server;
 mod ingress_reports;
 mod limit;
 mod metrics;
+mod oidc;
 mod openapi;
 mod problems;
 mod rate_limit;

@@ -3,6 +3,7 @@
 // The futures of agent sessions have deeply nested types.
 #![recursion_limit = "256"]
 
+mod acme;
 pub mod node;
 mod services;
 

@@ -190,13 +190,8 @@ fn dashboard(section: &DashboardSection) -> DashboardSettings {
     if !section.enabled {
         return DashboardSettings::default();
     }
-    let files = ring_dashboard::FILES.iter().map(|file| DashboardFile {
-        path: file.path,
-        content_type: file.content_type,
-        content: file.content,
-        gzip: file.gzip,
-    });
-    DashboardSettings { files: files.collect(), listen_address: section.listen_address.clone() }
+    const FILES: &[DashboardFile] = include!(concat!(env!("OUT_DIR"), "/dashboard.rs"));
+    DashboardSettings { files: FILES.to_vec(), listen_address: section.listen_address.clone() }
 }
 
 /// Disables TLS if the command line requests it.

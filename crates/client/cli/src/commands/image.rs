@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
 use ring_api::model::Image;
-use ring_image::{Engine, Reporter, Selection, Target, push_archive};
 use ring_types::Name;
 use ring_types::image::{PREFIX, StoredRef};
 
@@ -16,6 +15,7 @@ use crate::completion::{NamesOf, names};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::output::{Cell, Reply, Row};
+use crate::push::{Engine, Reporter, Selection, Target, push_archive};
 
 /// `ring image`
 #[derive(Debug, Subcommand)]

@@ -5,11 +5,11 @@ use std::sync::{Arc, Mutex};
 
 use ring_api::client::ClientError;
 use ring_api::errors::ErrorCode;
-use ring_image::{Error, Progress, Pushed, Reporter};
 
 use crate::amounts::{counted, format_size};
 use crate::error::{CliError, Exit};
 use crate::output::{ProgressDisplay, TransferProgress, print_note};
+use crate::push::{Error, Progress, Pushed, Reporter};
 
 /// Lines of a builder that a terminal shows. A log gets all lines.
 const VISIBLE_LINES: usize = 6;

@@ -2,12 +2,12 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ring_oidc::Verified;
+use ring_ca::pki::SecretKey;
 use ring_state::TrustRule;
 use ring_types::{RequestId, Span, Timestamp};
 use sha2::{Digest, Sha256};
 
-use ring_ca::pki::SecretKey;
+use crate::oidc::Verified;
 
 /// Lifetime of a login session.
 pub(crate) const SESSION_LIFE: Span = Span::seconds(24 * 3600);

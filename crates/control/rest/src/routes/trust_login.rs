@@ -8,7 +8,6 @@ use ring_api::errors::ErrorCode;
 use ring_api::model::{LoginOption, LoginReply, OidcLogin, StartOidcLogin, StartedOidcLogin};
 use ring_api::problem::Problem;
 use ring_ca::{client_secrets, ids};
-use ring_oidc::{CodeFlow, Error, IdToken, Verified};
 use ring_state::{AuditContext, State, TrustCommand, TrustRule};
 use ring_types::{Name, TokenId};
 use utoipa_axum::router::UtoipaMethodRouter;
@@ -19,6 +18,7 @@ use crate::auth::{Caller, derive_trust_token, hash_of, identity_name, random_tex
 use crate::body::{Body, Json};
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
+use crate::oidc::{CodeFlow, Error, IdToken, Verified};
 use crate::{App, clock, view};
 
 const SEE_AUDIT: &str = "an administrator finds the reason with: ring cluster audit --action trust -o wide";

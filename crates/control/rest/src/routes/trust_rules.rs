@@ -50,7 +50,7 @@ async fn create_trust_rule(
         return Err(ApiError::violation("scopes", "trust_rule.scopes", Rule::Invalid, message));
     }
     let id = UserId(ids::derive(RequestId::NONE, &format!("trust-rule/{}", body.name)));
-    let mut rule = ring_oidc::parse_rule(&body, id, app.cluster).map_err(|violation| ApiError::invalid(vec![violation]))?;
+    let mut rule = crate::oidc::parse_rule(&body, id, app.cluster).map_err(|violation| ApiError::invalid(vec![violation]))?;
     if let Some(secret) = &body.client_secret {
         client_secrets::seal(&app.secret, &mut rule, secret)?;
     }

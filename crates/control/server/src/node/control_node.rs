@@ -154,7 +154,7 @@ impl ControlNodeBuilder {
     /// Starts the components that act beside the controllers while this control node leads.
     fn spawn_leader_work(&self, components: &Components, tasks: &mut JoinSet<&'static str>) {
         let Components { store, stop, .. } = components;
-        let certificates = ring_acme::run(store.clone(), self.secret.clone());
+        let certificates = crate::acme::run(store.clone(), self.secret.clone());
         tasks.spawn(run_until_stopped(certificates, stop.clone(), "the ACME client"));
         let transfers =
             ring_volumes::Cluster::new(store, &components.sessions, &components.peers, &self.secret, components.blobs.clone());

@@ -8,9 +8,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ring_api::manifest::ParsedManifest;
 use ring_api::manifest::compose::Loaded;
-use ring_image::Build;
 use ring_types::{MountSpec, Name, Specification, UploadChanges};
 use serde_json::Value;
+
+use crate::push::Build;
 
 /// A manifest that has passed all checks of the client.
 #[derive(Debug, Default)]

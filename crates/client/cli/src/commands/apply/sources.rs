@@ -4,13 +4,13 @@ use std::path::Path;
 
 use ring_api::manifest::client_fields::{BuildSecretFields, ClientFields, SecretEntry, SecretOrigin, WrittenBuild};
 use ring_api::manifest::{ParsedManifest, Variables};
-use ring_image::{Build, BuildSecret, SecretSource, is_remote_context};
 use ring_types::{RuntimeKind, Specification, Violation};
 
 use super::input::read_bytes;
 use super::loaded::{FullName, LocalBuild, LocalSecret, LocalSources, LocalUpload};
 use crate::commands::image_names::name_part;
 use crate::error::io_message;
+use crate::push::{Build, BuildSecret, SecretSource, is_remote_context};
 
 /// The limit of the server. A later rejection would leave some secrets changed.
 const MAX_SECRET: usize = 512 << 10;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use ring_image::Engine;
 use ring_types::{VolumeDriver, VolumeKind};
 
 use super::deployed::Deployed;
 use crate::commands::apply::loaded::LoadedManifest;
 use crate::output::print_warning;
+use crate::push::Engine;
 
 pub(super) async fn warn(loaded: &LoadedManifest, deployed: &Deployed) {
     let Some(project) = loaded.project.as_ref().map(|project| &project.loaded) else { return };

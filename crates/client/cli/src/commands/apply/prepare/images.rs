@@ -4,7 +4,6 @@ use futures::future::join_all;
 use ring_api::client::Client;
 use ring_api::manifest::client_fields::placeholder;
 use ring_api::model::Node;
-use ring_image::{Build, Engine, LocalImage, Origin, Target};
 use ring_types::image::{PREFIX, StoredRef, oci_platform};
 use ring_types::{NodeStatus, Placement, RuntimeKind};
 
@@ -15,6 +14,7 @@ use crate::commands::image_names::name_part;
 use crate::commands::image_progress::{image_error, sent_summary, with_progress};
 use crate::error::CliError;
 use crate::output::{print_note, print_warning};
+use crate::push::{Build, Engine, LocalImage, Origin, Target};
 use crate::text::first_names;
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -2,7 +2,6 @@
 
 use ring_api::client::Client;
 use ring_api::model::{Deployment, PutSecret};
-use ring_image::Engine;
 use ring_types::{DeploymentStatus, Kind, PullPolicy, Specification};
 
 use super::deployed::Deployed;
@@ -10,6 +9,7 @@ use crate::commands::apply::image_tags::has_tag;
 use crate::commands::apply::loaded::{FullName, LoadedManifest};
 use crate::error::CliError;
 use crate::output::print_note;
+use crate::push::Engine;
 
 /// The last change of a used secret. A hash would let readers of the deployment guess the value, and a key rotation changes the
 /// version.

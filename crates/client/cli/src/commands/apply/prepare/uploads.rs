@@ -5,7 +5,6 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use ring_api::client::Client;
-use ring_image::{Error, Target, Upload};
 use ring_types::image::PREFIX;
 use ring_types::{Name, UploadChanges};
 use serde_json::{Value, json};
@@ -18,6 +17,7 @@ use crate::commands::image_names::name_part;
 use crate::commands::image_progress::{image_error, sent_summary, with_progress};
 use crate::error::CliError;
 use crate::output::{print_note, print_warning};
+use crate::push::{Error, Target, Upload};
 
 /// The start of the name of an upload with files.
 const FILES: &str = "upload/";
