@@ -31,7 +31,7 @@ pub struct AppParts {
     /// Reads the state and commits commands.
     pub store: Store,
     /// The blobs of stored images.
-    pub blobs: ring_blobs::Blobs,
+    pub blobs: ring_image_store::Blobs,
     /// Notifies streams about changes.
     pub notifier: ChangeNotifier,
     /// Encrypts the data keys, and derives API tokens.

@@ -232,9 +232,9 @@ impl From<ProposeError> for ApiError {
     }
 }
 
-impl From<ring_blobs::Error> for ApiError {
-    fn from(error: ring_blobs::Error) -> Self {
-        use ring_blobs::Error;
+impl From<ring_image_store::Error> for ApiError {
+    fn from(error: ring_image_store::Error) -> Self {
+        use ring_image_store::Error;
         let detail = error.to_string();
         match error {
             Error::Invalid(_) => Self::new(ErrorCode::RequestBody, detail),

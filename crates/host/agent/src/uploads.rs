@@ -14,8 +14,8 @@ mod volume;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use ring_folder_copy::upload::{SINGLE_FILE, create_mount_points};
 use ring_runtime::{Runtime, RuntimeError, RuntimeErrorKind, Workload};
-use ring_transfer::upload::{SINGLE_FILE, create_mount_points};
 use ring_types::{MountSpec, Permission, RuntimeKind, Specification, StartFailure, Upload, VolumeKind};
 
 use crate::blobs::StoredImages;

@@ -14,9 +14,9 @@ pub(crate) mod sizes;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ring_backup::KnownFolders;
 use ring_proto::agent::v1::volume_stream::Work;
 use ring_proto::agent::v1::{VolumeData, VolumeStream};
+use ring_restic::KnownFolders;
 use ring_runtime::{ExecSession, RuntimeError, StoredVolume};
 use ring_types::Name;
 use tokio::sync::{OwnedRwLockWriteGuard, Semaphore};

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use ring_backup::{Backup, Progress, Repository, Target};
 use ring_cli::output::print_note;
 use ring_cli::{BucketKeys, CliError, LocationArgs};
+use ring_restic::{Backup, Progress, Repository, Target};
 use ring_server::node::{BlobOptions, IMAGES_FILE, restore_images};
 use ring_server::pki::SecretKey;
 use ring_types::{BackupLocation, BucketOptions, Timestamp};

@@ -21,7 +21,7 @@ use ring_dispatcher::AgentRequestError;
 use ring_state::{Command, HostCommand, State, Volume};
 use ring_store::Committed;
 use ring_types::{Goal, InstanceState, Name, Rule, Violation, VolumeDriver, VolumeId, is_export};
-use ring_volumes::volume_data;
+use ring_volume_coordinator::volume_data;
 use utoipa_axum::router::UtoipaMethodRouter;
 
 use super::resource::{Change, Served};

@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ring_blobs::{BlobApi, Blobs, Disk};
 use ring_ca::pki::{CertificateIssuer, HostFiles, HostRecord, IssueError, MemberRecord, PkiError, SecretKey};
 use ring_ca::tls::{Dialer, HostTls, Purpose, Runtimes, accept, run_renewal};
 use ring_controller::{ControllerOptions, Controllers, Heartbeats};
@@ -12,6 +11,7 @@ use ring_dispatcher::{
     AgentApi, AgentClient, ChangeNotifier, ClaimWindow, ControlApi, ExecClient, ForeignReports, HeartbeatForwarder, LogClient,
     PeerAuthorizer, Peers, Removals, SessionContext, SessionRegistry,
 };
+use ring_image_store::{BlobApi, Blobs, Disk};
 use ring_proto::agent::v1::agent_service_server::AgentServiceServer;
 use ring_proto::cluster::v1::cluster_service_server::ClusterServiceServer;
 use ring_proto::cluster::v1::control_service_server::ControlServiceServer;
@@ -156,11 +156,20 @@ impl ControlNodeBuilder {
         let Components { store, stop, .. } = components;
         let certificates = crate::acme::run(store.clone(), self.secret.clone());
         tasks.spawn(run_until_stopped(certificates, stop.clone(), "the ACME client"));
-        let transfers =
-            ring_volumes::Cluster::new(store, &components.sessions, &components.peers, &self.secret, components.blobs.clone());
-        let images = ring_volumes::fetch_ahead(transfers.clone(), components.notifier.clone());
+        let transfers = ring_volume_coordinator::Cluster::new(
+            store,
+            &components.sessions,
+            &components.peers,
+            &self.secret,
+            components.blobs.clone(),
+        );
+        let images = ring_volume_coordinator::fetch_ahead(transfers.clone(), components.notifier.clone());
         tasks.spawn(run_until_stopped(images, stop.clone(), "the early fetches of images"));
-        tasks.spawn(run_until_stopped(ring_volumes::run(transfers, self.files.data_dir().into()), stop.clone(), "the transfers"));
+        tasks.spawn(run_until_stopped(
+            ring_volume_coordinator::run(transfers, self.files.data_dir().into()),
+            stop.clone(),
+            "the transfers",
+        ));
         tasks.spawn(run_until_stopped(components.blobs.clone().maintain(), stop.clone(), "the image store"));
     }
 

@@ -15,7 +15,7 @@ use crate::services::EnrolError;
 pub enum NodeError {
     /// The directory of stored images is unreadable.
     #[error(transparent)]
-    Images(#[from] ring_blobs::Error),
+    Images(#[from] ring_image_store::Error),
     /// The threads of Raft and of the cluster port cannot start.
     #[error("cannot start the threads of the control node: {0}; check the limits for processes and open files")]
     Threads(std::io::Error),

@@ -4,10 +4,10 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use ring_blobs::BlobOptions;
 use ring_ca::pki::{DEFAULT_LIFETIME, HostFiles, SecretKey, host_name};
 use ring_controller::ControllerOptions;
 use ring_dispatcher::SecurityPolicy;
+use ring_image_store::BlobOptions;
 use ring_store::{Compaction, Timing};
 use ring_types::{Name, Span};
 use ring_webhooks::WebhookOptions;

@@ -3,8 +3,8 @@
 use std::io;
 use std::path::{Component, Path};
 
+use ring_folder_copy::upload::{MountPoint, create_mount_points};
 use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
-use ring_transfer::upload::{MountPoint, create_mount_points};
 use ring_types::{StartFailure, VolumeKind};
 
 use crate::context::Context;

@@ -5,8 +5,8 @@ use std::io::{self, Read};
 
 use bytes::{Buf as _, Bytes};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use ring_folder_copy::upload::Unpacked;
 use ring_runtime::{BlobStream, ImageSource, RuntimeError};
-use ring_transfer::upload::Unpacked;
 use ring_types::image::{Blob, StoredRef};
 use ring_types::{MountSpec, Name};
 use serde::Deserialize;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ring_transfer::upload::Unpacked;
+use ring_folder_copy::upload::Unpacked;
 
 use super::{Uploads, blocking};
 use crate::context::Context;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use ring_transfer::upload::MountPoint;
+use ring_folder_copy::upload::MountPoint;
 use ring_types::{MountSpec, Permission, Specification, VolumeKind};
 
 use crate::context::Context;

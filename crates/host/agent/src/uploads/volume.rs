@@ -5,10 +5,10 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use ring_runtime::{Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, Workload};
-use ring_transfer::upload::{
+use ring_folder_copy::upload::{
     Merge, MergeError, MountPoint, Policy, Version, create_mount_points, is_interrupted, link_file, recover,
 };
+use ring_runtime::{Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, Workload};
 use ring_types::{InstanceId, MountSpec, Name, Obstacle, UploadChanges, VolumeDriver, VolumeKind};
 
 use super::cache::digest;

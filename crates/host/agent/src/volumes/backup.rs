@@ -3,10 +3,10 @@
 use std::io::Read as _;
 use std::sync::Arc;
 
-use ring_backup::{Access, Keep, Repository, Target};
 use ring_proto::Wire as _;
 use ring_proto::agent::v1::volume_stream::{Backup, Forget, Restore};
 use ring_proto::agent::v1::{BackupRepository, VolumeData};
+use ring_restic::{Access, Keep, Repository, Target};
 use ring_runtime::StoredVolume;
 use ring_types::{
     BackupLocation, BackupMode, BackupPolicy, BucketOptions, Retention, StoredBackup, Timestamp, VolumeId, VolumeNote,
@@ -80,7 +80,7 @@ pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), re
         _ => repository.check(1, 1)?,
     }
     let Retention { last, hourly, daily, weekly, monthly } = policy.keep;
-    let group = |backup: &ring_backup::Backup| {
+    let group = |backup: &ring_restic::Backup| {
         Some(stored(backup))
             .filter(|backup| backup.content() == content)
             .map(|backup| (backup.tag::<String>("mode"), backup.is_doubtful()))
@@ -157,6 +157,6 @@ fn target(place: &BackupRepository) -> Result<Target> {
     })
 }
 
-fn stored(backup: &ring_backup::Backup) -> StoredBackup {
+fn stored(backup: &ring_restic::Backup) -> StoredBackup {
     StoredBackup { id: backup.id.clone(), time: Timestamp(backup.time_ms), bytes: backup.bytes, tags: backup.tags.clone() }
 }

@@ -3,9 +3,9 @@
 use std::io::{self, Read as _};
 use std::path::Path;
 
+use ring_folder_copy::{Receiver, Sender};
 use ring_proto::agent::v1::{NewData, VolumeData};
 use ring_runtime::StoredVolume;
-use ring_transfer::{Receiver, Sender};
 use ring_types::{FINAL_PASS, LIVE_PASS, RuntimeKind, VolumeNote};
 
 use super::job::Job;
@@ -16,12 +16,12 @@ use crate::mailbox::short_id;
 pub(super) fn export(job: &Job, volume: &StoredVolume) -> Result<()> {
     let (runtime, folder) = job.wait(folder::find(&job.context, volume))??;
     note_size(job, runtime.kind(), &folder.path)?;
-    let exported = ring_transfer::export(&folder.path, job)?;
+    let exported = ring_folder_copy::export(&folder.path, job)?;
     job.note(&VolumeNote::Exported { changed: exported.changed })
 }
 
 pub(super) fn import(job: &Job, volume: &StoredVolume, data: &NewData, mut input: Input) -> Result<()> {
-    ring_transfer::import(&folder::create(job, volume, data)?, &mut input)?;
+    ring_folder_copy::import(&folder::create(job, volume, data)?, &mut input)?;
     // The client can still fail after the end of the archive, for example at the checksum of gzip.
     io::copy(&mut input, &mut io::sink())?;
     Ok(())
@@ -66,6 +66,6 @@ fn check_no_writer(job: &Job, volume: &StoredVolume, runtime: RuntimeKind) -> Re
 }
 
 fn note_size(job: &Job, runtime: RuntimeKind, dir: &Path) -> Result<()> {
-    let size = ring_transfer::measure(dir)?;
+    let size = ring_folder_copy::measure(dir)?;
     job.note(&VolumeNote::Size { runtime, bytes: size.bytes, disk: size.disk })
 }

@@ -7,7 +7,7 @@ mod strict_shell;
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use ring_backup::{Draft, Repository};
+use ring_restic::{Draft, Repository};
 use ring_runtime::{ExecEvent, ExecInput as _, ExecRequest, ExecSession, Runtime, RuntimeErrorKind, StoredVolume};
 use ring_types::{BackupPolicy, Span};
 use tokio::sync::oneshot;

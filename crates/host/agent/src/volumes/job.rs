@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::OptionFuture;
 use futures::{StreamExt as _, stream};
-use ring_backup::Progress;
+use ring_restic::Progress;
 use ring_runtime::{ExecEvent, ExecSession, RuntimeError};
 use ring_types::VolumeNote;
 use tokio::runtime::Handle;
@@ -69,7 +69,7 @@ impl Job {
             let result = result.unwrap_or_else(|_| Err("internal error of the agent: see its log".into()));
             drop(permit);
             // These calls fail only after a cancellation.
-            if result.as_ref().is_err_and(|error| error.downcast_ref().is_some_and(ring_backup::Error::is_damage)) {
+            if result.as_ref().is_err_and(|error| error.downcast_ref().is_some_and(ring_restic::Error::is_damage)) {
                 let _ = job.note(&VolumeNote::Damage);
             }
             let _ = job.send(result.map(|()| ExecEvent::Exited(0)).map_err(|error| RuntimeError::other(error.to_string())));

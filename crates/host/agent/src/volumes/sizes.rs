@@ -85,7 +85,7 @@ async fn measure(context: &Context, volume: &StoredVolume) -> Result<Entry> {
     let (_, folder) = folder::find(context, volume).await?;
     let (start, (done, result)) = (Instant::now(), oneshot::channel());
     // A thread of the blocking pool would delay the shutdown of the agent.
-    std::thread::Builder::new().name("volume-size".into()).spawn(move || done.send(ring_transfer::measure(&folder.path)))?;
+    std::thread::Builder::new().name("volume-size".into()).spawn(move || done.send(ring_folder_copy::measure(&folder.path)))?;
     let size = result.await?.inspect_err(|error| tracing::debug!(%volume, %error, "cannot read the files of a volume"));
     Ok(Entry { bytes: size.ok().map(|size| size.disk), valid_until: Some(Instant::now() + start.elapsed() * VALIDITY) })
 }

@@ -34,7 +34,7 @@ impl Site {
     fn upload(&self, source: &str, name: &str, text: &str) -> MountSpec {
         let (dir, mut layer) = (tempfile::tempdir().unwrap(), Vec::new());
         fs::write(dir.path().join(name), text).unwrap();
-        ring_transfer::export(dir.path(), &mut layer).unwrap();
+        ring_folder_copy::export(dir.path(), &mut layer).unwrap();
         let contents = self.store.add_image(layer);
         let image = format!("ring.internal/upload/app@{}", contents.digest);
         self.host.plane.state().claim.images.insert(image.clone(), contents.to_wire());

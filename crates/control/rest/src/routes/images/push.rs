@@ -7,7 +7,7 @@ use axum::extract::{Path, State as Shared};
 use ring_api::errors::ErrorCode;
 use ring_api::model::{BlobUpload, CommitImage, FindMissingBlobs, ImageCommit};
 use ring_api::query;
-use ring_blobs::{BlobKey, Part, Prepared};
+use ring_image_store::{BlobKey, Part, Prepared};
 use ring_state::{Command, ImageCommand, PushImage, State};
 use ring_types::image::{MAX_NAME, is_name, is_tag};
 use ring_types::{Feature, Name, Rule};

@@ -14,7 +14,7 @@ use ring_proto::agent::v1::volume_stream::{Export, Work};
 use ring_proto::agent::v1::{ExecStart, NewData};
 use ring_state::{AuditObject, RefusalReason, Reply, State, TransferCommand, TransferProgress, TransferWork};
 use ring_types::{Feature, InstanceId, NodeId, RequestId, RuntimeKind, TransferId, TransferPhase, VolumeId};
-use ring_volumes::{IMPORT_REPORT_INTERVAL, new_data, stream_request, volume_data};
+use ring_volume_coordinator::{IMPORT_REPORT_INTERVAL, new_data, stream_request, volume_data};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 

@@ -5,7 +5,7 @@ use axum::http::request::Parts;
 use ring_api::errors::ErrorCode;
 use ring_state::{State, Volume};
 use ring_types::{Name, NodeId, Rule, VolumeDriver};
-use ring_volumes::Cluster;
+use ring_volume_coordinator::Cluster;
 
 use crate::App;
 use crate::auth::Caller;

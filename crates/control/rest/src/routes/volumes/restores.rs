@@ -14,7 +14,7 @@ use ring_state::{Command, HostCommand, State, TransferWork};
 use ring_types::{
     BackupLocation, BackupMode, BackupPolicy, CopyMark, Feature, Kind, Name, NodeId, Rule, Span, StoredBackup, VolumeId,
 };
-use ring_volumes::keeps_marks;
+use ring_volume_coordinator::keeps_marks;
 use tokio::time::timeout;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;

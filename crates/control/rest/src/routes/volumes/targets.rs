@@ -6,7 +6,7 @@ use ring_api::problem::Problem;
 use ring_api::query;
 use ring_state::{BackupCommand, SnapshotPlan};
 use ring_types::{BackupLocation, BucketOptions, CalendarError, Name, Retention, Rule, Schedule};
-use ring_volumes::{BucketKeys, verify_target};
+use ring_volume_coordinator::{BucketKeys, verify_target};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 

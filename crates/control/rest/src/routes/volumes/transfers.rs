@@ -11,7 +11,7 @@ use ring_api::problem::Problem;
 use ring_api::query;
 use ring_state::{State, TransferCommand, TransferWork, Volume};
 use ring_types::{NodeId, Rule, Span, TransferId, VolumeDriver, VolumeId};
-use ring_volumes::volume_data;
+use ring_volume_coordinator::volume_data;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 

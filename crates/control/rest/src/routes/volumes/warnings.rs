@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use ring_state::{BackupTarget, Deployment, State};
 use ring_types::{BackupMode, ClusterIncarnation, MountSpec, Name, NodeId, Specification, VolumeDriver, VolumeId};
-use ring_volumes::volume_data;
+use ring_volume_coordinator::volume_data;
 use tokio::time::timeout;
 
 use super::catalogue::list;

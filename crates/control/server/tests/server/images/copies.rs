@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_backup::{Repository, Target};
+use ring_restic::{Repository, Target};
 use ring_server::JoinRole;
 use ring_server::node::{BlobOptions, IMAGES_FILE, restore_images};
 use ring_server::pki::HostFiles;
