@@ -26,7 +26,7 @@ const FORBIDDEN: [(&str, &str); 18] = [
 ];
 
 /// The state machine stores these texts. They must be the same on control nodes of the previous release.
-const STORED_TEXTS: &str = "crates/core/state/src/released_texts.rs";
+const STORED_TEXTS: &str = "crates/core/state/src/released/texts.rs";
 
 #[test]
 fn documents_use_standard_terms() {

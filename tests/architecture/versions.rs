@@ -11,7 +11,7 @@ fn product_code_asks_for_features_instead_of_version_numbers() {
             let has_number = text.split("ClusterVersion(").skip(1).any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
             assert!(
                 !has_number,
-                "{}:{line}: add a Feature to crates/core/types/src/feature.rs, and ask for it: {text}",
+                "{}:{line}: add a Feature to crates/core/types/src/cluster/feature.rs, and ask for it: {text}",
                 source.path
             );
         }

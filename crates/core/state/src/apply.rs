@@ -52,7 +52,7 @@ use std::sync::Arc;
 
 use ring_types::{DeploymentId, InstanceId, NodeId, RequestId, Revision, Timestamp};
 
-use crate::command_properties::Rejection;
+use crate::commands::properties::Rejection;
 use crate::{
     AppliedEntry, AuditRecord, Clock, Command, Entry, Event, EventKind, EventLevel, Instance, PastRequest, PlainId, Refusal,
     RefusalReason, Reply, Row, RowKey, State, limits,

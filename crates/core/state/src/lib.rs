@@ -5,117 +5,68 @@
 //! the state, so releases that share a log must write the same ones. A rejection is stored as a [`RefusalReason`], whose text can
 //! change. The crate `planner` makes the decisions. This crate checks them against the current state and records them.
 
-mod access;
-mod account;
-mod action;
 mod apply;
-mod attempt_outcome;
-mod audit;
-mod authority;
-mod backup;
-mod backup_retention;
-mod capacity;
-mod cluster_version;
-mod command;
-mod command_properties;
-mod completion;
-mod concurrency;
-mod dependencies;
-mod difference;
-mod disconnect;
-mod event;
-mod every_node;
-mod failed_starts;
-mod finished;
-mod gpus;
-mod host;
-mod image;
-mod incarnation;
-mod index;
+mod cluster;
+mod commands;
+mod data;
 mod ingress;
-mod keys;
-mod lineage;
-mod migration;
 mod network;
-mod node_change;
-mod node_data;
-mod node_group;
 mod object;
-mod outage;
-mod parallel;
-mod placement;
-mod problem;
-mod refusal;
-mod released_causes;
-mod released_texts;
-mod remains;
-mod reply;
-mod report;
-mod retention;
-mod row;
-mod scale;
-mod schedule;
-mod secret;
-mod slot_home;
+mod observation;
+mod released;
+mod scheduling;
+mod security;
 mod state;
 mod tables;
-mod timeline;
-mod transfer;
-mod trust;
 mod update;
-mod verdict;
-mod volume;
-mod volume_users;
-mod webhook;
+mod workloads;
 
-pub use access::{ApiToken, TokenRotation, TokenUse, UserUpdate};
-pub use account::{Account, Role, Scope};
-pub use action::Action;
-pub use attempt_outcome::AttemptOutcome;
-pub use audit::{AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, AuditedCommand};
-pub use authority::{CaConfirm, CaPhase, CaRotation, CaStep, NewCa};
-pub use backup::{BackupCommand, BackupRecord, BackupTarget, SnapshotPlan};
-pub use backup_retention::AcceptedRetention;
-pub use cluster_version::{ClusterVersionRow, SUPPORTED_VERSION};
-pub use command::{ApplyConfig, ApplyDeployment, Bootstrap, Command, EnrolMember, EnrolNode, Entry, PlainCommand};
-pub use dependencies::dependency_cycle;
-pub use event::{Event, EventKind, EventLevel};
-pub use failed_starts::{FailedStart, FailedStarts};
-pub use host::{AgentRun, HostCommand, HostFingerprint, KeyDigest, NodeHost, Registration, RejectedCopy, ReplaceNode};
-pub use image::{ImageCommand, ImageKey, ImageUse, PushImage, StoredImage};
-pub use incarnation::{Drill, MEMBER_ID_STEP, NewIncarnation};
+pub use cluster::host::{AgentRun, HostCommand, HostFingerprint, KeyDigest, NodeHost, Registration, RejectedCopy, ReplaceNode};
+pub use cluster::incarnation::{Drill, MEMBER_ID_STEP, NewIncarnation};
+pub use cluster::node_change::{NodeChange, NodeUpdate};
+pub use cluster::outage::{LostRuntime, RuntimeOutage};
+pub use cluster::remains::{DeletedVolume, Remains, RemovedNode};
+pub use cluster::version::{ClusterVersionRow, SUPPORTED_VERSION};
+pub use commands::action::Action;
+pub use commands::command::{ApplyConfig, ApplyDeployment, Bootstrap, Command, EnrolMember, EnrolNode, Entry, PlainCommand};
+pub use commands::refusal::{Explanation, Refusal, RefusalCode, RefusalReason};
+pub use commands::reply::{AppliedEntry, ClaimOutcome, DeploymentChange, DeploymentOutcome, Reply};
+pub use commands::report::InstanceReport;
+pub use data::backup::{BackupCommand, BackupRecord, BackupTarget, SnapshotPlan};
+pub use data::backup_retention::AcceptedRetention;
+pub use data::lineage::Lineage;
+pub use data::node_data::NodeData;
+pub use data::slot_home::{SlotHome, SlotKey};
+pub use data::transfer::{Transfer, TransferCommand, TransferProgress, TransferWork, VolumeCopy};
+pub use data::volume::{CreateVolume, RegistryPassword, Volume};
+pub use data::volume_users::VolumeUser;
 pub use ingress::{
     AcmeAccount, Certificate, CertificateFailure, CertificateOrder, DnsChallenge, IngressCommand, IngressSnapshot,
     IssuedCertificate, ListedRoute, TlsHost, ZoneProblem, routed_ports,
 };
-pub use keys::{DataKey, NewDataKey, Rekey, RekeyedValue, SealedValue};
-pub use lineage::Lineage;
-pub use migration::{Migration, MigrationRequest, Rebalance};
 pub use network::NetworkSnapshot;
-pub use node_change::{NodeChange, NodeUpdate};
-pub use node_data::NodeData;
 pub use object::{
     Clock, ClusterMeta, Deployment, Drain, Instance, JoinRole, JoinToken, Member, MemberState, Namespace, Node, PastRequest,
 };
-pub use outage::{LostRuntime, RuntimeOutage};
-pub use parallel::IndexProgress;
-pub use placement::{PlacementFailure, PlacementNote, RejectedNodes, RejectionReason};
-pub use problem::{Problem, ProblemChange, ProblemCommand, Silence, Subject, Symptom, rounded};
-pub use refusal::{Explanation, Refusal, RefusalCode, RefusalReason};
-pub use remains::{DeletedVolume, Remains, RemovedNode};
-pub use reply::{AppliedEntry, ClaimOutcome, DeploymentChange, DeploymentOutcome, Reply};
-pub use report::InstanceReport;
-pub use retention::KeptFor;
-pub use row::{RowReader, RowWriter};
-pub use scale::Scale;
-pub use schedule::{Run, RunSchedule, ScheduleProgress};
-pub use secret::{ApplySecret, PinnedSecrets, Secret, SecretHistory, SecretValue};
-pub use slot_home::{SlotHome, SlotKey};
+pub use observation::event::{Event, EventKind, EventLevel};
+pub use observation::problem::{Problem, ProblemChange, ProblemCommand, Silence, Subject, Symptom, rounded};
+pub use observation::timeline::TimelineEntry;
+pub use observation::webhook::{
+    Backlog, Channel, Delivery, DeliveryResult, HookCommand, HookEvent, HookObject, Leader, NewWebhook, Webhook,
+};
+pub use scheduling::failed_starts::{FailedStart, FailedStarts};
+pub use scheduling::migration::{Migration, MigrationRequest, Rebalance};
+pub use scheduling::placement::{PlacementFailure, PlacementNote, RejectedNodes, RejectionReason};
+pub use security::access::{ApiToken, TokenRotation, TokenUse, UserUpdate};
+pub use security::account::{Account, Role, Scope};
+pub use security::audit::{AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, AuditedCommand};
+pub use security::authority::{CaConfirm, CaPhase, CaRotation, CaStep, NewCa};
+pub use security::keys::{DataKey, NewDataKey, Rekey, RekeyedValue, SealedValue};
+pub use security::secret::{ApplySecret, PinnedSecrets, Secret, SecretHistory, SecretValue};
+pub use security::trust::{BrowserLogin, IssuerKind, RequiredClaim, TrustCommand, TrustRule, TrustedIdentity, TrustedIssuer};
 pub use state::{LoadError, State, Usage};
+pub use tables::row::{RowReader, RowWriter};
 pub use tables::*;
-pub use timeline::TimelineEntry;
-pub use transfer::{Transfer, TransferCommand, TransferProgress, TransferWork, VolumeCopy};
-pub use trust::{BrowserLogin, IssuerKind, RequiredClaim, TrustCommand, TrustRule, TrustedIdentity, TrustedIssuer};
 pub use update::canary::{Canary, CanaryStep, TrafficRole};
 pub use update::release::{
     AbortRelease, ApplyRelease, ConfigVersion, EndRelease, HistoryKey, Membership, PinnedConfigs, Release, ReleaseCommand,
@@ -124,10 +75,14 @@ pub use update::release::{
 pub use update::rollout::{PreviousVersion, ReplaceDeployment, Rollout, RolloutPhase, SkippedVersion, may_run, parent_replicas};
 pub use update::strategy::Strategy;
 pub use update::switchover::may_start;
-pub use verdict::{Cause, Phase, Verdict};
-pub use volume::{CreateVolume, RegistryPassword, Volume};
-pub use volume_users::VolumeUser;
-pub use webhook::{Backlog, Channel, Delivery, DeliveryResult, HookCommand, HookEvent, HookObject, Leader, NewWebhook, Webhook};
+pub use workloads::attempt_outcome::AttemptOutcome;
+pub use workloads::dependencies::dependency_cycle;
+pub use workloads::image::{ImageCommand, ImageKey, ImageUse, PushImage, StoredImage};
+pub use workloads::parallel::IndexProgress;
+pub use workloads::retention::KeptFor;
+pub use workloads::scale::Scale;
+pub use workloads::schedule::{Run, RunSchedule, ScheduleProgress};
+pub use workloads::verdict::{Cause, Phase, Verdict};
 
 /// Limits of the stored objects.
 pub mod limits {

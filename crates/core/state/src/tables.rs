@@ -26,7 +26,10 @@
 //! | `since` | Only for a field that is newer than its table: the [`Feature`] that a value other than the default needs. |
 
 mod declare;
+pub(crate) mod difference;
+pub(crate) mod index;
 mod plain;
+pub(crate) mod row;
 mod storage;
 
 use std::collections::BTreeMap;
@@ -42,10 +45,10 @@ use self::declare::{key_part, named_object, storage_type, tables};
 use self::plain::plain;
 pub use self::storage::NamedObject;
 use self::storage::{Named, Storage};
-use crate::concurrency::QueueKey;
 use crate::ingress::RouteIndex;
 use crate::network::NetworkIndex;
-use crate::row::{RowReader, RowWriter};
+use crate::scheduling::concurrency::QueueKey;
+use crate::tables::row::{RowReader, RowWriter};
 use crate::{
     Account, ApiToken, AuditEntry, Backlog, BackupTarget, CaRotation, Certificate, Clock, ClusterMeta, ClusterVersionRow,
     ConfigVersion, DataKey, Delivery, Deployment, Event, HistoryKey, ImageKey, IndexProgress, Instance, JoinToken, Leader,
@@ -107,7 +110,7 @@ tables! {
         instance_counts: [usize; InstanceState::ALL.len()],
         node_instances: OrdSet<(NodeId, InstanceId)>,
         usage: OrdMap<NodeId, Usage>,
-        capacity: crate::capacity::CapacityIndex,
+        capacity: crate::scheduling::capacity::CapacityIndex,
         migrating: OrdSet<InstanceId>,
         open_canaries: OrdSet<DeploymentId>,
         every_node: OrdSet<DeploymentId>,
@@ -125,7 +128,7 @@ tables! {
         node_homes: OrdSet<(NodeId, SlotKey)>,
         network: NetworkIndex,
         routes: RouteIndex,
-        timeline_index: crate::timeline::TimelineIndex,
+        timeline_index: crate::observation::timeline::TimelineIndex,
         pending: OrdSet<(WebhookId, u64)>,
         due: OrdSet<(WebhookId, Timestamp, u64)>,
         dead: OrdSet<(WebhookId, u64)>,

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::ingress::Route;
-use crate::mount::on_change;
+use crate::specification::mount::on_change;
 use crate::{
     Autoscale, Concurrency, ContainerOptions, Dependency, EnvValue, HealthCheck, ImageConfig, Kind, MountSpec, Name, NetworkMode,
     OnNodeLoss, Parallel, Permission, Placement, Port, Resources, RestartPolicy, RuntimeKind, Schedule, Span, Specification,

@@ -4,10 +4,11 @@
 
 mod port_conflicts;
 mod request_rules;
+pub(crate) mod violation;
 
 use std::collections::BTreeSet;
 
-use crate::spec_limits::{MAX_DEPENDENCIES, MAX_REPLICAS, MAX_RETRIES};
+use crate::specification::spec_limits::{MAX_DEPENDENCIES, MAX_REPLICAS, MAX_RETRIES};
 use crate::{
     EnvValue, Kind, MountSpec, Name, NetworkMode, Permission, Probe, Rule, RuntimeKind, Span, Specification, Violation,
     VolumeDriver, VolumeKind, invisible,

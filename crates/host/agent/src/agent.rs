@@ -14,33 +14,33 @@ use tokio::task::JoinSet;
 use tokio_stream::StreamExt as _;
 use tokio_util::sync::CancellationToken;
 
-use crate::blobs::Blobs;
 use crate::config::AgentConfig;
 use crate::context::{Context, backoff, boot_id};
+use crate::data::blobs::Blobs;
+use crate::data::freezer::Freezer;
+use crate::data::uploads::{self, Uploads};
+use crate::data::volumes::Volumes;
 use crate::data::{Folders, Storage, storage};
-use crate::disk::Disks;
-use crate::drain_on_stop::DrainOnStop;
 use crate::error::AgentError;
-use crate::export::{Collector, Export};
-use crate::freezer::Freezer;
-use crate::history::{self, UsageHistory};
-use crate::host_usage::{self, HostHistory};
-use crate::ingress::HostIngress;
-use crate::instances::Instances;
-use crate::last_heartbeat::{LastHeartbeat, since_boot};
-use crate::ledger::Ledger;
-use crate::metrics::StatsCache;
-use crate::node_info;
-use crate::outbox::Outbox;
-use crate::path_resolver::PathResolver;
-use crate::runtimes::RuntimeReports;
-use crate::search::Searches;
+use crate::host::disk::Disks;
+use crate::host::drain_on_stop::DrainOnStop;
+use crate::host::ingress::HostIngress;
+use crate::host::node_info;
+use crate::host::path_resolver::PathResolver;
+use crate::host::runtimes::RuntimeReports;
+use crate::host::stop_marks::StopMarks;
+use crate::host::usage::{self as host_usage, HostHistory};
+use crate::instance::instances::Instances;
+use crate::instance::ledger::Ledger;
+use crate::instance::outbox::Outbox;
+use crate::observation::export::{Collector, Export};
+use crate::observation::history::{self, UsageHistory};
+use crate::observation::metrics::StatsCache;
+use crate::observation::search::Searches;
+use crate::observation::stats::Sampler;
+use crate::observation::usage::{self, UsageBuffer};
+use crate::session::last_heartbeat::{LastHeartbeat, since_boot};
 use crate::session::{Connection, Sessions};
-use crate::stats::Sampler;
-use crate::stop_marks::StopMarks;
-use crate::uploads::{self, Uploads};
-use crate::usage::{self, UsageBuffer};
-use crate::volumes::Volumes;
 
 /// Delay before a closed stream of hints is opened again.
 const HINTS_RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -93,7 +93,8 @@ impl Agent {
         let instances = Instances::new(Arc::clone(&context), records, stop, panics);
         let freezer = Arc::clone(&context.freezer);
         freezer.thaw_recorded(|instance, kind| Some((context.runtime(kind)?, instances.freeze_state(instance))));
-        let _guard = config.host.kills_on_memory_stall.then(|| crate::memory_guard::start(config.runtimes.clone(), &instances));
+        let _guard =
+            config.host.kills_on_memory_stall.then(|| crate::host::memory_guard::start(config.runtimes.clone(), &instances));
         // Dropping this future aborts these tasks.
         let mut parts = JoinSet::new();
         let reports = RuntimeReports::new(&context, &instances);
@@ -117,7 +118,7 @@ impl Agent {
         let stop_requested = async {
             shutdown.await;
             if drain_context.host_shutdown.is_cancelled() {
-                crate::host_shutdown::run(&drain_context, &instances, drain.max(crate::host_shutdown::planned_time(planned)))
+                crate::host::shutdown::run(&drain_context, &instances, drain.max(crate::host::shutdown::planned_time(planned)))
                     .await;
             } else if let Some(within) = drain {
                 drain_context.drain_on_stop.drain(within).await;
@@ -150,7 +151,7 @@ fn spawn_host_care(parts: &mut JoinSet<String>, context: &Arc<Context>, instance
     parts.spawn(usage::measure_periodically(Arc::clone(context), Arc::clone(instances)));
     parts.spawn(host_usage::measure_periodically(Arc::clone(context)));
     parts.spawn(history::sample_periodically(Arc::clone(context), Arc::clone(instances)));
-    parts.spawn(crate::disk::run(Arc::clone(context), Arc::clone(instances)));
+    parts.spawn(crate::host::disk::run(Arc::clone(context), Arc::clone(instances)));
     parts.spawn(uploads::cleaner::run(Arc::clone(context), Arc::clone(instances)));
     parts.spawn(maintain_logs(Arc::clone(context), Arc::clone(instances)));
 }

@@ -13,9 +13,9 @@ use ring_types::{NodeCapacity, NodeId};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 
-use crate::disk::DiskRules;
 use crate::error::ConnectError;
-use crate::host_rules::HostRules;
+use crate::host::disk::DiskRules;
+use crate::host::rules::HostRules;
 
 /// Opens connections to control nodes, with mutual TLS and the certificate of this node.
 #[async_trait]

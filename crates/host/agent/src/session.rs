@@ -6,6 +6,7 @@ mod exec;
 mod forward;
 mod heartbeats;
 mod incarnation;
+pub(crate) mod last_heartbeat;
 mod leftovers;
 mod logs;
 mod removals;
@@ -31,8 +32,8 @@ use tonic::Streaming;
 
 use crate::config::{AgentConfig, ControlConnector};
 use crate::context::{Context, backoff};
-use crate::instances::Instances;
-use crate::last_heartbeat::since_boot;
+use crate::instance::instances::Instances;
+use crate::session::last_heartbeat::since_boot;
 pub(crate) use addresses::Addresses;
 use event_loop::SessionLoop;
 use incarnation::KnownIncarnation;

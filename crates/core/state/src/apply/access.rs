@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ring_types::{Feature, Name, TokenId, UserId};
 
 use super::{CommandResult, Tx};
-use crate::refusal::reason;
+use crate::commands::refusal::reason;
 use crate::{Account, ApiToken, RefusalReason, Reply, Role, Row, RowKey, Table, TokenRotation, TokenUse, UserUpdate};
 
 impl Tx<'_> {

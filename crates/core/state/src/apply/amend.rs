@@ -8,7 +8,7 @@ use ring_types::{
 
 use super::slot_homes::Homes;
 use super::{CommandResult, EventSubject, Tx};
-use crate::refusal::{name_of, reason};
+use crate::commands::refusal::{name_of, reason};
 use crate::{
     ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, RefusalReason,
     RegistryPassword, Reply, Table,

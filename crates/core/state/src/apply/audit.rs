@@ -7,8 +7,8 @@ use std::sync::Arc;
 use ring_types::{DeploymentId, Name};
 
 use super::Tx;
-use crate::command_properties::AuditedObjects;
-use crate::webhook::origin;
+use crate::commands::properties::AuditedObjects;
+use crate::observation::webhook::origin;
 use crate::{
     AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, DeploymentChange, MigrationRequest, PlainId, PlainObject,
     ReleaseOutcome, Reply, Row, RowKey, State, limits,

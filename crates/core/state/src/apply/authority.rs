@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{CommandResult, Tx};
-use crate::refusal::reason;
+use crate::commands::refusal::reason;
 use crate::{CaConfirm, CaPhase, CaRotation, CaStep, ClusterMeta, NewCa, Reply, Row, RowKey};
 
 impl Tx<'_> {

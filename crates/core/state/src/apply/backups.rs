@@ -10,7 +10,7 @@ use ring_types::{
 use super::timeline::Happening;
 use super::webhook_events::WebhookEvent;
 use super::{CommandResult, Tx};
-use crate::refusal::{name_of, reason};
+use crate::commands::refusal::{name_of, reason};
 use crate::{
     AcceptedRetention, ApplyDeployment, BackupCommand, BackupRecord, BackupTarget, EventLevel, HookObject, RefusalReason, Reply,
     Row, RowKey, State, Subject, Transfer, TransferWork, Volume, limits,

@@ -10,7 +10,7 @@ use ring_types::{
 
 use super::timeline::Happening;
 use super::{CommandResult, Tx};
-use crate::refusal::reason;
+use crate::commands::refusal::reason;
 use crate::{
     Bootstrap, ClusterMeta, ClusterVersionRow, Drain, EnrolMember, EnrolNode, EventLevel, JoinRole, JoinToken, Member,
     MemberState, Node, NodeChange, NodeHost, NodeUpdate, RefusalReason, Remains, Reply, Role, Row, RowKey, Subject, Table,

@@ -10,10 +10,11 @@ use super::update::previous::History;
 use super::update::smoke_tests::apply_order;
 use super::update::strategy::Pace;
 use super::{CommandResult, EventSubject, Tx};
-use crate::refusal::{name_of, reason};
+use crate::commands::refusal::{name_of, reason};
 use crate::{
     ApplyConfig, ApplyDeployment, ApplySecret, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel,
-    RefusalReason, Reply, Rollout, RolloutPhase, Row, Strategy, Table, Verdict, dependency_cycle, limits, released_texts,
+    RefusalReason, Reply, Rollout, RolloutPhase, Row, Strategy, Table, Verdict, dependency_cycle, limits,
+    released::texts as released_texts,
 };
 
 /// Options of an apply request.

@@ -6,7 +6,7 @@ use ring_types::ingress::{DnsHook, DnsZone};
 use ring_types::{Overlap, Revision, Schedule, Specification};
 
 use super::Tx;
-use crate::refusal::reason;
+use crate::commands::refusal::reason;
 use crate::{Certificate, ClusterMeta, Deployment, DnsChallenge, RefusalReason, Row, RunSchedule, limits};
 
 impl Tx<'_> {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ring_types::{Feature, InstanceState, Kind, NodeId, NodeStatus, VolumeId};
 
 use super::{EventSubject, Tx};
-use crate::refusal::{full_name, name_of, reason};
+use crate::commands::refusal::{full_name, name_of, reason};
 use crate::{BackupRecord, Deployment, EventKind, EventLevel, Lineage, RefusalReason, Row, SlotHome, Volume, may_run};
 
 /// See [`crate::Command::StartDeployment`].

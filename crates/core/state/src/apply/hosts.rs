@@ -8,8 +8,8 @@ use ring_types::{
 };
 
 use super::{CommandResult, Tx};
-use crate::host::LedgerState;
-use crate::refusal::reason;
+use crate::cluster::host::LedgerState;
+use crate::commands::refusal::reason;
 use crate::{
     ClusterMeta, CreateVolume, DeletedVolume, EnrolNode, HostCommand, Instance, JoinRole, Node, NodeHost, RefusalReason,
     Registration, RejectedCopy, Remains, RemovedNode, ReplaceNode, Reply, Row, Volume, limits,

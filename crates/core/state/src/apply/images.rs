@@ -7,7 +7,7 @@ use ring_types::Name;
 use ring_types::image::StoredRef;
 
 use super::{CommandResult, Tx};
-use crate::refusal::reason;
+use crate::commands::refusal::reason;
 use crate::{ImageCommand, PushImage, Reply, Row, RowKey, StoredImage, limits};
 
 impl Tx<'_> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ring_types::{Epoch, ExitOutcome, ExitStatus, Generation, InstanceState, Kind, NodeStatus, UnknownExit};
 
 use super::{CommandResult, EventSubject, Tx};
-use crate::refusal::reason;
+use crate::commands::refusal::reason;
 use crate::{
     ClusterMeta, Deployment, Drill, EventKind, EventLevel, Instance, Member, MemberState, NewIncarnation, Node, Reply, Row,
 };

@@ -6,7 +6,7 @@ use ring_types::ingress::IngressSettings;
 use ring_types::{Feature, KeyId, Name, NodeId, Revision};
 
 use super::{CommandResult, EventSubject, Tx};
-use crate::refusal::reason;
+use crate::commands::refusal::reason;
 use crate::{
     AcmeAccount, Certificate, ClusterMeta, EventKind, EventLevel, IngressCommand, Node, RefusalReason, Reply, Row, RowKey,
 };

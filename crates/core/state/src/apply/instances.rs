@@ -9,7 +9,7 @@ use ring_types::{
 };
 
 use super::{CommandResult, EventSubject, Tx};
-use crate::refusal::reason;
+use crate::commands::refusal::reason;
 use crate::{ClaimOutcome, Deployment, EventKind, EventLevel, Instance, InstanceReport, Node, Reply, State};
 
 /// The start of a job and its stop can have the times of different leaders. The margin covers the difference of their clocks.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ring_types::{DeploymentId, KeyId, Revision, SecretId, WebhookId};
 
 use super::{CommandResult, Tx};
-use crate::refusal::reason;
+use crate::commands::refusal::reason;
 use crate::{
     DataKey, Deployment, NewDataKey, PreviousVersion, RefusalReason, RegistryPassword, Rekey, Reply, Row, RowKey, SealedValue,
     Secret, Webhook, limits,

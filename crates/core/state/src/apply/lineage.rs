@@ -6,7 +6,7 @@ use ring_types::{Feature, Name, REPLACED_VOLUME_MARK, Revision, TransferKind, Vo
 
 use super::volumes::derive_id;
 use super::{CommandResult, Tx};
-use crate::refusal::{full_name, reason};
+use crate::commands::refusal::{full_name, reason};
 use crate::{Lineage, RefusalReason, Reply, Row, RowKey, Table, Transfer, TransferWork, Volume, VolumeCopy};
 
 impl Transfer {

@@ -3,7 +3,7 @@
 use ring_types::{Goal, InstanceId, Kind};
 
 use super::{CommandResult, Tx};
-use crate::refusal::reason;
+use crate::commands::refusal::reason;
 use crate::{Deployment, Instance, Migration, MigrationRequest, Rebalance, Reply, limits};
 
 impl Tx<'_> {

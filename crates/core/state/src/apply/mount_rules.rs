@@ -3,7 +3,7 @@
 use ring_types::{Kind, MountSpec, Name, Permission, Specification, VolumeDriver, VolumeKind};
 
 use super::Tx;
-use crate::refusal::{name_of, reason};
+use crate::commands::refusal::{name_of, reason};
 use crate::{ApplyDeployment, RefusalReason};
 
 impl Tx<'_> {

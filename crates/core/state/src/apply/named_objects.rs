@@ -7,7 +7,7 @@ use ring_types::ingress::RouteDefinition;
 use ring_types::{ConfigId, KeyId, Name, SecretId, SecurityLevel, Specification};
 
 use super::{CommandResult, Tx};
-use crate::refusal::{full_name, reason};
+use crate::commands::refusal::{full_name, reason};
 use crate::{ApplyConfig, Config, Deployment, Namespace, RefusalReason, Reply, Row, RowKey, Secret, State, Table};
 
 impl Tx<'_> {

@@ -6,7 +6,7 @@ use ring_types::network::{AddressPlan, NodeNetwork};
 use ring_types::{Name, NodeInfo};
 
 use super::{CommandResult, Tx};
-use crate::refusal::reason;
+use crate::commands::refusal::reason;
 use crate::{ClusterMeta, Namespace, Node, RefusalReason, Reply, Row, Table};
 
 impl Tx<'_> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ring_types::{DeploymentId, Specification};
 
 use super::Tx;
-use crate::refusal::{name_of, reason};
+use crate::commands::refusal::{name_of, reason};
 use crate::update::release::mounted_by;
 use crate::{ApplyDeployment, Deployment, RefusalReason, Table, may_run};
 
@@ -40,7 +40,7 @@ impl Tx<'_> {
         if let Some(job) = others.find(|job| lender(&job.spec).as_ref() == Some(owner) && self.may_write(job)) {
             return Err(reason!(
                 DataIsLent,
-                deployment = crate::refusal::full_name(&spec.namespace, owner),
+                deployment = crate::commands::refusal::full_name(&spec.namespace, owner),
                 job = name_of(&job.spec)
             ));
         }

@@ -1,7 +1,7 @@
 //! Commands for the objects of all plain kinds.
 
 use super::{CommandResult, Tx};
-use crate::refusal::{full_name, reason};
+use crate::commands::refusal::{full_name, reason};
 use crate::{PlainCommand, PlainId, PlainObject, RefusalReason, Reply, Table};
 
 impl Tx<'_> {

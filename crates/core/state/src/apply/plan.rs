@@ -9,7 +9,7 @@ use ring_types::{
 };
 
 use super::{CommandResult, EventSubject, Tx};
-use crate::finished::is_final_for_jobs;
+use crate::workloads::finished::is_final_for_jobs;
 use crate::{Action, Deployment, EventKind, EventLevel, Instance, Node, Reply, RowKey, Scale, Strategy};
 
 /// The instance that an action creates.

@@ -7,8 +7,8 @@ use ring_types::{HookKind, Name, ProblemKind, Span, TimelineKind, Timestamp};
 use super::timeline::Happening;
 use super::webhook_events::WebhookEvent;
 use super::{CommandResult, Tx};
-use crate::problem::rounded;
-use crate::refusal::reason;
+use crate::commands::refusal::reason;
+use crate::observation::problem::rounded;
 use crate::{EventLevel, HookObject, Problem, ProblemChange, ProblemCommand, Reply, Row, RowKey, Silence, Symptom, limits};
 
 const fn severity(is_critical: bool) -> &'static str {

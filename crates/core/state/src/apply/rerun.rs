@@ -5,7 +5,7 @@ use ring_types::DeploymentStatus;
 use super::update::rollouts::check_not_scheduled;
 use super::{CommandResult, Tx};
 use crate::ReplaceDeployment;
-use crate::refusal::{name_of, reason};
+use crate::commands::refusal::{name_of, reason};
 
 impl Tx<'_> {
     pub(super) fn rerun_failed(&mut self, request: &ReplaceDeployment) -> CommandResult {

@@ -8,7 +8,7 @@ use ring_types::{DeploymentId, DeploymentStatus, EnvValue, Name, Overlap, Schedu
 
 use super::deployments::Predecessor;
 use super::{CommandResult, EventSubject, Tx};
-use crate::refusal::{name_of, reason};
+use crate::commands::refusal::{name_of, reason};
 use crate::{
     ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Membership, RefusalReason,
     RejectedNodes, RejectionReason, Reply, Run, RunSchedule, ScheduleProgress, Table, limits,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ring_types::{DeploymentId, Feature, KeyId, Name, SecretId, Specification, Timestamp};
 
 use super::Tx;
-use crate::refusal::{full_name, reason};
+use crate::commands::refusal::{full_name, reason};
 use crate::{
     ApplyDeployment, ApplySecret, Deployment, Phase, PinnedSecrets, RefusalReason, Release, Row, Secret, SecretHistory,
     SecretValue, limits,

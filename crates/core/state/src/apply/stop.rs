@@ -6,7 +6,7 @@ use ring_types::{DeploymentId, Feature, Goal, Kind, StopCause, VolumeId};
 
 use super::empty_start::EmptyStart;
 use super::{CommandResult, EventSubject, Tx};
-use crate::refusal::{name_of, reason};
+use crate::commands::refusal::{name_of, reason};
 use crate::{Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, RefusalReason, Reply, Table};
 
 impl Tx<'_> {

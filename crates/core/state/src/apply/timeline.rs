@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ring_types::{DeploymentId, ExitOutcome, Feature, Goal, Kind, Name, NodeId, Span, StartFailure, TimelineKind, Timestamp};
 
 use super::Tx;
-use crate::timeline::shorten;
+use crate::observation::timeline::shorten;
 use crate::{EventKind, EventLevel, Instance, Row, RowKey, Subject, TimelineEntry, limits};
 
 /// An equal event within this time counts as a repetition.

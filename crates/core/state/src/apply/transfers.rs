@@ -8,7 +8,7 @@ use ring_types::{Feature, Kind, Name, NodeId, TransferId, TransferKind, Transfer
 
 use super::volumes::derive_id;
 use super::{CommandResult, EventSubject, Tx};
-use crate::refusal::{full_name, reason};
+use crate::commands::refusal::{full_name, reason};
 use crate::{
     Deployment, EventKind, EventLevel, RefusalReason, Reply, Row, RowKey, State, Table, Transfer, TransferCommand,
     TransferProgress, TransferWork, VolumeCopy, limits, may_run,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ring_types::{Name, Revision, TokenId};
 
 use super::{CommandResult, Tx};
-use crate::refusal::reason;
+use crate::commands::refusal::reason;
 use crate::{ApiToken, Reply, Row, RowKey, TrustCommand, TrustRule, TrustedIdentity, limits};
 
 impl Tx<'_> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ring_types::{Feature, InstanceId, Name, NodeId, VolumeDriver, VolumeId};
 
 use super::{CommandResult, Tx};
-use crate::refusal::{full_name, reason};
+use crate::commands::refusal::{full_name, reason};
 use crate::{
     ApplyDeployment, CreateVolume, Deployment, Instance, Lineage, Node, RefusalReason, Reply, Row, RowKey, Table, Volume,
 };

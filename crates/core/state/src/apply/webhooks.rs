@@ -6,7 +6,7 @@ use ring_types::{HookKind, MemberId, WebhookId};
 
 use super::webhook_events::WebhookEvent;
 use super::{CommandResult, Tx};
-use crate::refusal::reason;
+use crate::commands::refusal::reason;
 use crate::{
     Clock, Delivery, DeliveryResult, HookCommand, HookEvent, HookObject, Leader, NewWebhook, RefusalReason, Reply, Row, RowKey,
     Table, Webhook, limits,

@@ -8,7 +8,7 @@ use ring_types::ingress::{RouteKey, RouteTls};
 
 use super::RouteIndex;
 use super::declared::{DeclaredRoute, Ranked};
-use crate::refusal::{phrases, reason};
+use crate::commands::refusal::{phrases, reason};
 use crate::{DeploymentOutcome, RefusalReason, State, limits};
 
 impl State {

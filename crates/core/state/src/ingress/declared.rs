@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ring_types::ingress::{RouteDefinition, label_routes};
 use ring_types::{DeploymentId, Name, Specification, Timestamp};
 
-use crate::refusal::full_name;
+use crate::commands::refusal::full_name;
 use crate::{Deployment, State, TrafficRole};
 
 /// Decides conflicts, together with the age of a route. The lowest rank wins. The fields are compared in this order.

@@ -9,7 +9,7 @@ use ring_types::ingress::RouteKey;
 use ring_types::{Feature, NodeId, Protocol, Specification};
 
 use super::declared::DeclaredRoute;
-use crate::refusal::{name_of, reason};
+use crate::commands::refusal::{name_of, reason};
 use crate::{Deployment, DeploymentOutcome, RefusalReason, State};
 
 impl State {

@@ -6,7 +6,7 @@ use ring_types::ingress::{AllowList, Logins, RouteDefinition, RouteKey, RouteRul
 
 use super::declared::DeclaredRoute;
 use super::index::RouteIndex;
-use crate::refusal::{name_of, reason};
+use crate::commands::refusal::{name_of, reason};
 use crate::{DeploymentOutcome, Node, RefusalReason, State};
 
 impl RouteIndex {

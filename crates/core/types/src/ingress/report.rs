@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::RouteMetrics;
-use crate::traffic::Counts;
+use crate::observation::traffic::Counts;
 use crate::{DeploymentId, Span};
 
 /// The outcomes of the requests to one version. Each request has one of them. A connection of a TCP route counts as a request.

@@ -1,6 +1,6 @@
 //! The sums that the leader computes from the reports of all ingress nodes.
 
-use crate::traffic::Observation;
+use crate::observation::traffic::Observation;
 use crate::{DeploymentId, NodeId, Span};
 
 /// What the leader knows about the requests of the cluster.

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::file::SavedValue;
 use super::mount_points::{ACCEPTANCE, Disk, MountPoints, is_in_memory};
-use crate::path_resolver::{PathResolver, TIMEOUT};
+use crate::host::path_resolver::{PathResolver, TIMEOUT};
 
 /// Number of remembered folders. A new one replaces the one that was not used for the longest time.
 const MAX_FOLDERS: usize = 4096;

@@ -11,7 +11,7 @@ use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use serde::{Deserialize, Serialize};
 
 use super::file::SavedValue;
-use crate::path_resolver::{PathResolver, TIMEOUT};
+use crate::host::path_resolver::{PathResolver, TIMEOUT};
 
 /// With this file in a mount point, a user says that its former disk will not return.
 pub(super) const ACCEPTANCE: &str = ".ring-accept";

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use super::file::SavedValue;
 use crate::context::{Context, backoff};
-use crate::instances::Instances;
+use crate::instance::instances::Instances;
 
 /// The anonymous volumes of workers on this host.
 pub(crate) struct Storage {

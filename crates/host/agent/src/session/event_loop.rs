@@ -29,10 +29,10 @@ use super::streams::Streams;
 use super::{OpenSession, SessionEnd, logs, wire};
 use crate::config::ControlConnector;
 use crate::context::Context;
-use crate::drain_on_stop;
-use crate::instances::Instances;
-use crate::last_heartbeat::since_boot;
-use crate::outbox::ReportBatch;
+use crate::host::drain_on_stop;
+use crate::instance::instances::Instances;
+use crate::instance::outbox::ReportBatch;
+use crate::session::last_heartbeat::since_boot;
 
 /// Number of unanswered heartbeats that closes the session.
 const MAX_MISSED_HEARTBEATS: usize = 3;
@@ -311,7 +311,7 @@ impl SessionLoop {
     fn start_exec(&mut self, mut start: ExecStart) -> Result<(), SessionEnd> {
         let answer = if let Some(request) = start.volume.take() {
             let (context, instances) = (Arc::clone(&self.context), Arc::clone(&self.instances));
-            self.execs.begin(&start, async move { Ok(crate::volumes::open(context, instances, request)?) })
+            self.execs.begin(&start, async move { Ok(crate::data::volumes::open(context, instances, request)?) })
         } else if start.attach {
             self.execs.attach(&self.instances, &start)
         } else if let Some(port) = start.port {

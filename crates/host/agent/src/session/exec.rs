@@ -18,8 +18,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
 use super::streams::{StreamError, StreamSender, Streams, find_instance, rejection};
-use crate::attachment::ClientRequest;
-use crate::instances::Instances;
+use crate::instance::attachment::ClientRequest;
+use crate::instance::instances::Instances;
 
 /// Maximum number of commands in one session.
 const MAX_COMMANDS: usize = 32;

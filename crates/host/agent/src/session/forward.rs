@@ -17,9 +17,9 @@ use tokio::time::timeout;
 use tokio_util::io::ReaderStream;
 
 use super::streams::StreamError;
-use crate::desired::Desired;
-use crate::health::ProbeTarget;
-use crate::instances::Instances;
+use crate::instance::desired::Desired;
+use crate::instance::health::ProbeTarget;
+use crate::instance::instances::Instances;
 
 /// Shorter than the time that the control node waits for the start.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);

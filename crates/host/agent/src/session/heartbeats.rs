@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ring_proto::agent::v1::{Heartbeat, HeartbeatReply};
 
-use crate::last_heartbeat::SinceBoot;
+use crate::session::last_heartbeat::SinceBoot;
 
 #[derive(Default)]
 pub(super) struct Heartbeats {

@@ -11,7 +11,7 @@ use ring_runtime::{FoundInstance, Observed, Runtime};
 use ring_types::{Goal, InstanceId, InstanceState, RuntimeKind};
 use tokio::task::JoinSet;
 
-use crate::instances::AssignmentUpdate;
+use crate::instance::instances::AssignmentUpdate;
 
 /// Delay between two lists of the instances of a runtime.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

@@ -9,7 +9,7 @@ use ring_types::{InstanceId, Timestamp};
 use tokio::sync::mpsc;
 
 use super::streams::{StreamError, StreamSender, Streams, find_instance};
-use crate::archive::Archive;
+use crate::observation::archive::Archive;
 
 /// Maximum number of streams in one session.
 const MAX_STREAMS: usize = 64;

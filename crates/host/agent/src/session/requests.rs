@@ -17,10 +17,10 @@ use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
 use crate::context::{Context, NO_NETWORK};
-use crate::health::ProbeResult;
-use crate::instances::Instances;
-use crate::stats::{self, Usage};
-use crate::volumes;
+use crate::data::volumes;
+use crate::instance::health::ProbeResult;
+use crate::instance::instances::Instances;
+use crate::observation::stats::{self, Usage};
 
 /// Maximum number of concurrent requests in one session.
 const MAX_REQUESTS: usize = 64;
@@ -111,7 +111,7 @@ async fn answer(context: &Arc<Context>, instances: &Instances, agent_request: &Q
         return result.map_err(|error| RequestError { error, not_found: false });
     }
     if let Some(About::Metrics(request)) = &agent_request.about {
-        return Ok(answer::About::Metrics(crate::metrics::collect(context, instances, request).await));
+        return Ok(answer::About::Metrics(crate::observation::metrics::collect(context, instances, request).await));
     }
     if let Some(About::HostHistory(_)) = &agent_request.about {
         return Ok(answer::About::HostHistory(context.host_usage.last(usize::MAX)));

@@ -14,11 +14,11 @@ use ring_types::{
     Specification,
 };
 
-use crate::archive::Origin;
-use crate::blobs::StoredImages;
-use crate::desired::Assignment;
-use crate::instances::AssignmentUpdate;
-use crate::mailbox::{ClaimAnswer, Grant, short_id};
+use crate::data::blobs::StoredImages;
+use crate::instance::desired::Assignment;
+use crate::instance::instances::AssignmentUpdate;
+use crate::instance::mailbox::{ClaimAnswer, Grant, short_id};
+use crate::observation::archive::Origin;
 
 /// Reads an assignment message. An unreadable assignment is logged and skipped, but its instance still counts as listed.
 ///
@@ -172,7 +172,7 @@ pub(crate) fn login(login: wire::RegistryLogin) -> RegistryLogin {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::step::cases::assignment as sample;
+    use crate::instance::step::cases::assignment as sample;
 
     fn message() -> wire::Assignment {
         let sample = sample(InstanceState::Running, Goal::Run);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ring_types::{CanaryPolicy, DeploymentId, Feature, Goal, Kind, NodeStatus, Timestamp};
 
 use crate::apply::{CommandResult, EventSubject, Tx};
-use crate::refusal::{name_of, reason};
+use crate::commands::refusal::{name_of, reason};
 use crate::{
     Canary, CanaryStep, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Node, RefusalReason, Reply,
     RolloutPhase, Strategy, Table,

@@ -15,7 +15,7 @@ use ring_types::{DeploymentId, Kind, Name, ReleaseStatus, Span};
 use self::members::WantedMember;
 use crate::apply::deployments::ApplyOptions;
 use crate::apply::{CommandResult, Tx};
-use crate::refusal::{full_name, reason};
+use crate::commands::refusal::{full_name, reason};
 use crate::{
     ApplyDeployment, ApplyRelease, Config, EndRelease, HistoryKey, RefusalReason, Release, ReleaseCommand, ReleaseMember,
     ReleaseOutcome, ReleaseTarget, Reply, Table,

@@ -8,10 +8,10 @@ use ring_types::{ClusterVersion, Condition, DeploymentId, DeploymentStatus, Feat
 use super::strategy::Pace;
 use crate::apply::deployments::ApplyOptions;
 use crate::apply::{CommandResult, EventSubject, Tx};
-use crate::refusal::{name_of, reason};
+use crate::commands::refusal::{name_of, reason};
 use crate::{
     ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, RefusalReason,
-    ReplaceDeployment, Reply, RolloutPhase, Run, Strategy, Table, may_run, parent_replicas, released_texts,
+    ReplaceDeployment, Reply, RolloutPhase, Run, Strategy, Table, may_run, parent_replicas, released::texts as released_texts,
 };
 
 impl Tx<'_> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::Path;
 
-use crate::spec_limits::{MAX_CONTAINER_ENTRIES as MAX_ENTRIES, MAX_GPUS};
+use crate::specification::spec_limits::{MAX_CONTAINER_ENTRIES as MAX_ENTRIES, MAX_GPUS};
 use crate::{ContainerOptions, NetworkMode, Rule, RuntimeKind, Specification, Violation};
 
 /// Maximum length of a path or value in bytes.

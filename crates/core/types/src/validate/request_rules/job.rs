@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use crate::spec_limits::MAX_GROUP_LIMIT;
+use crate::specification::spec_limits::MAX_GROUP_LIMIT;
 use crate::{CalendarError, Kind, Parallel, Rule, Schedule, Specification, Violation};
 
 pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {

@@ -1,7 +1,7 @@
 //! Rules for the fields of `network`.
 
 use crate::network::ALL_NAMESPACES;
-use crate::spec_limits::{MAX_ALIASES, MAX_ALLOW_FROM};
+use crate::specification::spec_limits::{MAX_ALIASES, MAX_ALLOW_FROM};
 use crate::{Name, NetworkMode, Rule, Specification, Violation};
 
 const PATH: &str = "network.allow_from";

@@ -1,7 +1,7 @@
 //! Rules for the options of the main process.
 
 use super::network::is_host_name;
-use crate::spec_limits::MAX_CONTAINER_ENTRIES;
+use crate::specification::spec_limits::MAX_CONTAINER_ENTRIES;
 use crate::{ProcessOptions, Rule, RuntimeKind, Specification, Violation, signal};
 
 /// The limit of the kernel.

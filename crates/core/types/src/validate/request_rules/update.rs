@@ -1,6 +1,6 @@
 //! Rules for the pace and the canary of rolling updates.
 
-use crate::spec_limits::MAX_REPLICAS;
+use crate::specification::spec_limits::MAX_REPLICAS;
 use crate::{Kind, Rule, Span, Specification, UpdateOrder, UpdateParallelism, UpdatePolicy, Violation};
 
 pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {

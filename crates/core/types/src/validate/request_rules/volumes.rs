@@ -1,7 +1,7 @@
 //! Rules for the volumes of replicas, uploads and backup policies.
 
 use crate::image::StoredRef;
-use crate::spec_limits::MAX_REPLICAS;
+use crate::specification::spec_limits::MAX_REPLICAS;
 use crate::{
     BackupMode, BackupPolicy, CalendarError, Kind, MountSpec, Name, Permission, Retention, Rule, RuntimeKind, Span,
     Specification, Violation, VolumeDriver, VolumeKind,

@@ -7,7 +7,7 @@ use ring_types::{DeploymentId, Name};
 use crate::apply::deployments::ApplyOptions;
 use crate::apply::update::smoke_tests::apply_order;
 use crate::apply::{CommandResult, Tx};
-use crate::refusal::{full_name, name_of, reason};
+use crate::commands::refusal::{full_name, name_of, reason};
 use crate::update::release::mounted_by;
 use crate::{
     ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, Membership, PinnedConfigs, RefusalReason, Release,

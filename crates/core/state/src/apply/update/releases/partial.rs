@@ -3,7 +3,7 @@
 use ring_types::ReleaseStatus;
 
 use crate::apply::Tx;
-use crate::refusal::reason;
+use crate::commands::refusal::reason;
 use crate::update::release::mounted_by;
 use crate::{RefusalReason, Release, ReleaseMember};
 

@@ -10,7 +10,7 @@ use crate::apply::Tx;
 use crate::apply::amend::differs_only_in_place;
 use crate::apply::deployments::ApplyOptions;
 use crate::apply::update::rollouts::with_replicas;
-use crate::refusal::{full_name, name_of, reason};
+use crate::commands::refusal::{full_name, name_of, reason};
 use crate::state::uuid_from;
 use crate::{
     AbortRelease, ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, RefusalReason, Release, ReleaseMember,

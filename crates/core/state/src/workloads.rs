@@ -1,0 +1,12 @@
+//! The life of jobs and workers, from their images to their results.
+
+pub(crate) mod attempt_outcome;
+pub(crate) mod completion;
+pub(crate) mod dependencies;
+pub(crate) mod finished;
+pub(crate) mod image;
+pub(crate) mod parallel;
+pub(crate) mod retention;
+pub(crate) mod scale;
+pub(crate) mod schedule;
+pub(crate) mod verdict;

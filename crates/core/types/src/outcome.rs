@@ -1,0 +1,7 @@
+//! What becomes of instances and deployments.
+
+pub(crate) mod exit;
+pub(crate) mod health;
+pub(crate) mod interruption;
+pub(crate) mod start;
+pub(crate) mod status;

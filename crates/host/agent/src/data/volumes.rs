@@ -1,0 +1,102 @@
+//! Volume streams: exports, imports, moves, backups and restores. Each one has a thread, and looks like a command to the session.
+
+mod backup;
+mod copy;
+mod dump;
+mod fetch;
+pub(crate) mod folder;
+mod job;
+pub(crate) mod marks;
+mod pause;
+mod pipe;
+pub(crate) mod sizes;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use ring_proto::agent::v1::volume_stream::Work;
+use ring_proto::agent::v1::{VolumeData, VolumeStream};
+use ring_restic::KnownFolders;
+use ring_runtime::{ExecSession, RuntimeError, StoredVolume};
+use ring_types::Name;
+use tokio::sync::{OwnedRwLockWriteGuard, Semaphore};
+
+use crate::context::Context;
+use crate::data::locks::Locks;
+use crate::instance::instances::Instances;
+use job::Job;
+use pipe::Input;
+
+/// A thread on a hanging disk outlives its session, so the limit of a session is not enough.
+const MAX_THREADS: usize = 64;
+const UNSUPPORTED: &str = "this agent does not support the request: upgrade the agent";
+
+/// Only the text of an error reaches the control node.
+type Result<T, E = Box<dyn std::error::Error + Send + Sync>> = std::result::Result<T, E>;
+
+/// The work on volumes in all sessions.
+pub(crate) struct Volumes {
+    /// Streams share the lock of a storage, and a deletion needs it alone.
+    storage: Locks<PathBuf>,
+    repositories: Locks<String>,
+    marks: Locks<PathBuf>,
+    threads: Arc<Semaphore>,
+    sizes: sizes::Sizes,
+    target_folders: KnownFolders,
+}
+
+impl Volumes {
+    pub(crate) fn new(data_dir: &Path) -> Self {
+        Self {
+            storage: Locks::default(),
+            repositories: Locks::default(),
+            marks: Locks::default(),
+            threads: Arc::new(Semaphore::new(MAX_THREADS)),
+            sizes: sizes::Sizes::default(),
+            target_folders: KnownFolders::in_data_dir(data_dir),
+        }
+    }
+
+    pub(crate) fn lock_for_deletion(&self, volume: &StoredVolume) -> Result<OwnedRwLockWriteGuard<()>, String> {
+        let locked = self.storage.get(key(volume)).try_write_owned();
+        locked.map_err(|_| "another operation still uses the data: try again after its end".into())
+    }
+}
+
+/// The identity of a storage. The name of a volume with an id is no part of it.
+fn key(volume: &StoredVolume) -> PathBuf {
+    volume.dir(Path::new(""))
+}
+
+pub(crate) fn stored(data: &VolumeData) -> Result<StoredVolume, String> {
+    let id = Some(data.volume_id.as_str()).filter(|id| !id.is_empty());
+    let id = id.map(|id| id.parse().map_err(|_| format!("'{id}' is not a volume id"))).transpose()?;
+    let name = |text: &str| Name::new(text).map_err(|error| format!("volume name '{text}' {error}"));
+    Ok(StoredVolume { id, namespace: name(&data.namespace)?, name: name(&data.name)? })
+}
+
+/// Starts the work. Dropping the session cancels it.
+pub(crate) fn open(context: Arc<Context>, instances: Arc<Instances>, request: VolumeStream) -> Result<ExecSession, RuntimeError> {
+    let has_progress = matches!(request.work, Some(Work::Backup(_) | Work::Restore(_)));
+    Job::start(context, instances, has_progress.then_some(job::PROGRESS_INTERVAL), |job, input| run(job, input, request))
+}
+
+fn run(job: &Job, input: Input, request: VolumeStream) -> Result<()> {
+    let (mut lock, data) = (None, &request.volume.unwrap_or_default());
+    let mut volume = || -> Result<StoredVolume> {
+        let volume = stored(data)?;
+        lock = Some(job.wait(job.context.volumes.storage.get(key(&volume)).read_owned())?);
+        Ok(volume)
+    };
+    match request.work.ok_or(UNSUPPORTED)? {
+        Work::Export(_) => copy::export(job, &volume()?),
+        Work::Import(data) => copy::import(job, &volume()?, &data, input),
+        Work::Send(_) => copy::send(job, (&volume()?, data), input),
+        Work::Receive(data) => copy::receive(job, &volume()?, &data, input),
+        Work::Backup(backup) => backup::create(job, (&volume()?, data), backup, input),
+        Work::Restore(restore) => backup::restore(job, &volume()?, restore),
+        Work::List(repository) => backup::list(job, &repository),
+        Work::Forget(forget) => backup::forget(job, forget),
+        Work::Fetch(fetch) => job.wait(fetch::run(&job.context, fetch))?,
+    }
+}

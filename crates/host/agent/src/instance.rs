@@ -1,0 +1,12 @@
+//! The life of instances: `step` decides, `task` acts, and `ledger` remembers.
+
+pub(crate) mod attachment;
+pub mod desired;
+pub(crate) mod health;
+pub(crate) mod instances;
+pub(crate) mod ledger;
+pub(crate) mod mailbox;
+pub(crate) mod outbox;
+pub mod record;
+pub mod step;
+pub(crate) mod task;

@@ -1,0 +1,136 @@
+//! The connection between an attached job and its client.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
+use ring_runtime::{ExecEvent, ExecInput, ExecSession, RuntimeError, TerminalSize};
+use tokio::sync::{Mutex, oneshot};
+
+use crate::instance::mailbox::Mailbox;
+
+type Events = BoxStream<'static, Result<ExecEvent, RuntimeError>>;
+type SharedInput = Arc<Mutex<Box<dyn ExecInput>>>;
+
+/// A client that waits for the start of the job.
+pub(crate) struct ClientRequest {
+    pub(crate) terminal: Option<TerminalSize>,
+    pub(crate) reply: oneshot::Sender<Result<ExecSession, RuntimeError>>,
+}
+
+impl ClientRequest {
+    /// The session exists at once and waits for the reply, because a start can take longer than a control node waits.
+    pub(crate) fn new(terminal: Option<TerminalSize>) -> (Self, ExecSession) {
+        let ((reply, answer), (connect, connected)) = (oneshot::channel(), oneshot::channel());
+        let events = stream::once(async {
+            let gone = |_| Err(RuntimeError::other("the job does not wait for a client"));
+            let session: ExecSession = answer.await.unwrap_or_else(gone)?;
+            let _ = connect.send(session.input);
+            Ok::<_, RuntimeError>(session.events)
+        });
+        let input = Box::new(LateInput { connected: Some(connected), input: None });
+        (Self { terminal, reply }, ExecSession { events: events.try_flatten().boxed(), input })
+    }
+}
+
+struct LateInput {
+    connected: Option<oneshot::Receiver<Box<dyn ExecInput>>>,
+    input: Option<Box<dyn ExecInput>>,
+}
+
+impl LateInput {
+    async fn get(&mut self) -> Result<&mut Box<dyn ExecInput>, RuntimeError> {
+        if let Some(connected) = self.connected.take() {
+            self.input = connected.await.ok();
+        }
+        self.input.as_mut().ok_or_else(|| RuntimeError::other("the job has not started"))
+    }
+}
+
+#[async_trait]
+impl ExecInput for LateInput {
+    async fn write(&mut self, bytes: Bytes) -> Result<(), RuntimeError> {
+        self.get().await?.write(bytes).await
+    }
+
+    async fn close(&mut self) -> Result<(), RuntimeError> {
+        self.get().await?.close().await
+    }
+
+    async fn resize(&mut self, size: TerminalSize) -> Result<(), RuntimeError> {
+        self.get().await?.resize(size).await
+    }
+}
+
+/// The part of the connection that belongs to the task of the instance.
+pub(crate) struct Attachment {
+    /// It stays open without the client, because a closed terminal would end the program before its stop signal.
+    _input: SharedInput,
+    exit: oneshot::Sender<Result<i32, RuntimeError>>,
+}
+
+impl Attachment {
+    /// Returns the session of the client too. When it is dropped, the mailbox gets `client_lost`.
+    pub(crate) fn new(ExecSession { events, input }: ExecSession, mailbox: Arc<Mailbox>) -> (Self, ExecSession) {
+        let (input, (exit, code)) = (Arc::new(Mutex::new(input)), oneshot::channel());
+        let output = Output { events: Some(events) };
+        let output = stream::unfold(output, |mut output| async { Some((output.next().await?, output)) });
+        let end = stream::once(async {
+            code.await.unwrap_or_else(|_| Err(RuntimeError::other("the job was removed from its node"))).map(ExecEvent::Exited)
+        });
+        let session = ExecSession { events: output.chain(end).boxed(), input: Box::new(Input(Arc::clone(&input), mailbox)) };
+        (Self { _input: input, exit }, session)
+    }
+
+    /// The client gets the result after the output.
+    pub(crate) fn finish(self, result: Result<i32, RuntimeError>) {
+        let _ = self.exit.send(result);
+    }
+}
+
+struct Output {
+    /// None after its end.
+    events: Option<Events>,
+}
+
+impl Output {
+    async fn next(&mut self) -> Option<Result<ExecEvent, RuntimeError>> {
+        let event = self.events.as_mut()?.next().await;
+        self.events.take_if(|_| event.is_none());
+        event
+    }
+}
+
+impl Drop for Output {
+    fn drop(&mut self) {
+        // A program that writes to a full pipe could not react to its stop signal.
+        if let Some((events, tokio)) = self.events.take().zip(tokio::runtime::Handle::try_current().ok()) {
+            tokio.spawn(events.count());
+        }
+    }
+}
+
+struct Input(SharedInput, Arc<Mailbox>);
+
+impl Drop for Input {
+    fn drop(&mut self) {
+        self.1.put(|update| (update.client_lost, update.inspect) = (true, true));
+    }
+}
+
+#[async_trait]
+impl ExecInput for Input {
+    async fn write(&mut self, bytes: Bytes) -> Result<(), RuntimeError> {
+        self.0.lock().await.write(bytes).await
+    }
+
+    async fn close(&mut self) -> Result<(), RuntimeError> {
+        self.0.lock().await.close().await
+    }
+
+    async fn resize(&mut self, size: TerminalSize) -> Result<(), RuntimeError> {
+        self.0.lock().await.resize(size).await
+    }
+}
