@@ -9,7 +9,9 @@ use syn::{Attribute, Item, UseTree};
 use crate::architecture::sources::{Source, rust_files};
 
 /// The sources of a crate, and the part of them that must have no circle.
-const CHECKED: [(&str, &str); 3] = [
+const CHECKED: [(&str, &str); 5] = [
+    ("crates/host/agent/src", "crates/host/agent/src"),
+    ("crates/control/dispatcher/src", "crates/control/dispatcher/src"),
     ("crates/client/cli/src", "crates/client/cli/src"),
     ("crates/core/config/src", "crates/core/config/src"),
     ("crates/core/api/src", "crates/core/api/src/manifest"),

@@ -11,8 +11,8 @@ use ring_state::{
 use ring_store::Store;
 use ring_types::{ClusterVersion, Epoch, Feature, NodeId, NodeInfo, NodeStatus, RequestId, Revision, Span};
 
-use super::agent_session::SessionEnd;
-use super::service::SessionContext;
+use super::session_context::SessionContext;
+use super::session_end::SessionEnd;
 
 /// Longest wait for an answer of the registered agent. A connection from before a reboot never answers.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);

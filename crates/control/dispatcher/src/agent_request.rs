@@ -1,67 +1,29 @@
 //! Requests to agents for data that only their nodes have. Any control node can send them to any node.
 
-use std::collections::HashMap;
-use std::future::Future;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use ring_proto::Wire;
-use ring_proto::agent::v1::control_message::Message;
 use ring_proto::agent::v1::question::{
     About, Disks, HealthHistory, HostHistory, Ingress, ListMarks, MarkVolume, MeasureVolumes, Metrics, PruneImages, Stats,
     Tunnels,
 };
 use ring_proto::agent::v1::{
     Answer, Disk, FoundRequests, HostUsage, InstanceStats, LogPage, LogSearch, LogSelection, LogsDeleted, NodeMetrics,
-    ProbeResult, PruneProgress, Question, RequestSearch, StreamEnd, UsageQuery, UsageRecord, VolumeData, VolumeSizes, answer,
+    ProbeResult, PruneProgress, Question, RequestSearch, UsageQuery, UsageRecord, VolumeData, VolumeSizes, answer,
 };
 use ring_proto::cluster::v1::AskRequest;
 use ring_types::ingress::IngressStatus;
 use ring_types::network::{CheckTargets, PathResult, TunnelStatus};
 use ring_types::{CopyMark, InstanceId, NodeId};
-use tokio::sync::{Semaphore, oneshot};
-use tokio::time::timeout;
 use tonic::Status;
 
 use super::session_locator::SessionLocator;
-use super::session_registry::{SessionError, SessionHandle};
 use super::{Peers, SessionRegistry};
+use crate::request_error::AgentRequestError;
+use crate::request_error::{ANSWER_TIMEOUT, with_timeout};
 
-/// Longest wait for an answer. An agent answers earlier, even when its runtime hangs.
-pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Additional time that a control node waits for an answer through another control node.
 pub(super) const FORWARD_EXTRA: Duration = Duration::from_secs(1);
-/// Highest number of open requests for one agent. More requests wait, and their waiting time counts too.
-const MAX_OPEN_REQUESTS: usize = 32;
-
-/// The reason why there is no answer.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum AgentRequestError {
-    /// The node has no agent session with a reachable control node.
-    #[error("the node is not connected")]
-    NotConnected,
-    /// The node no longer has the instance.
-    #[error("the node no longer has the instance")]
-    NotFound,
-    /// The node rejected the request with this reason.
-    #[error("the node rejected the request: {0}")]
-    Refused(String),
-    /// The connection failed. The same request can succeed later.
-    #[error("the request to the node failed: {0}")]
-    Interrupted(String),
-    /// The node did not answer in time.
-    #[error("the node did not answer within {} seconds", ANSWER_TIMEOUT.as_secs())]
-    TimedOut,
-}
-
-impl From<SessionError> for AgentRequestError {
-    fn from(closed: SessionError) -> Self {
-        match closed {
-            SessionError::NotConnected => Self::NotConnected,
-            SessionError::Busy => Self::Interrupted("the agent session is busy".to_owned()),
-        }
-    }
-}
 
 impl From<&AgentRequestError> for Status {
     fn from(error: &AgentRequestError) -> Self {
@@ -72,18 +34,6 @@ impl From<&AgentRequestError> for Status {
             AgentRequestError::Refused(why) => Self::aborted(why.clone()),
             AgentRequestError::Interrupted(why) => Self::unavailable(why.clone()),
             AgentRequestError::TimedOut => Self::deadline_exceeded(message),
-        }
-    }
-}
-
-impl From<Status> for AgentRequestError {
-    fn from(status: Status) -> Self {
-        match status.code() {
-            tonic::Code::FailedPrecondition => Self::NotConnected,
-            tonic::Code::NotFound => Self::NotFound,
-            tonic::Code::Aborted => Self::Refused(status.message().to_owned()),
-            tonic::Code::DeadlineExceeded => Self::TimedOut,
-            _ => Self::Interrupted(status.message().to_owned()),
         }
     }
 }
@@ -359,82 +309,4 @@ fn unexpected_answer() -> AgentRequestError {
 /// A control node drops the content of a request that it does not know. So the agent answers as if it were too old itself.
 fn too_old() -> AgentRequestError {
     AgentRequestError::Refused("its agent, or the control node with its session, is too old; upgrade it".to_owned())
-}
-
-pub(super) async fn with_timeout<T>(
-    limit: Duration,
-    asking: impl Future<Output = Result<T, AgentRequestError>>,
-) -> Result<T, AgentRequestError> {
-    timeout(limit, asking).await.unwrap_or(Err(AgentRequestError::TimedOut))
-}
-
-/// The open requests of one agent session.
-pub(super) struct PendingRequests {
-    permits: Arc<Semaphore>,
-    callers: Mutex<HashMap<u64, oneshot::Sender<Answer>>>,
-}
-
-impl Default for PendingRequests {
-    fn default() -> Self {
-        Self { permits: Arc::new(Semaphore::new(MAX_OPEN_REQUESTS)), callers: Mutex::default() }
-    }
-}
-
-impl PendingRequests {
-    fn callers(&self) -> MutexGuard<'_, HashMap<u64, oneshot::Sender<Answer>>> {
-        self.callers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Delivers an answer of the agent. An answer without a waiting caller is dropped.
-    pub(super) fn answer(&self, answer: Answer) {
-        if let Some(asker) = self.callers().remove(&answer.stream) {
-            let _ = asker.send(answer);
-        }
-    }
-
-    /// Handles the end of a stream. An agent that does not know a request ends its stream. Returns true if the stream was a
-    /// request.
-    pub(super) fn end(&self, end: &StreamEnd) -> bool {
-        let Some(asker) = self.callers().remove(&end.stream) else { return false };
-        let answer = Answer { stream: end.stream, error: end.error.clone(), not_found: end.not_found, ..Answer::default() };
-        let _ = asker.send(answer);
-        true
-    }
-}
-
-/// Cancels a request when its caller stops waiting.
-struct CancelOnDrop {
-    session: Weak<SessionHandle>,
-    stream: u64,
-}
-
-impl Drop for CancelOnDrop {
-    fn drop(&mut self) {
-        let Some(line) = self.session.upgrade() else { return };
-        if line.requests.callers().remove(&self.stream).is_some() {
-            line.cancel_stream(self.stream);
-        }
-    }
-}
-
-/// Sends a request through one session. It holds no strong reference to the session, so that the end of the session ends the
-/// wait.
-pub(super) async fn ask(session: Weak<SessionHandle>, stream: u64, question: Question) -> Result<Answer, AgentRequestError> {
-    with_timeout(ANSWER_TIMEOUT, async {
-        let ended = || AgentRequestError::Interrupted("the agent session ended".to_owned());
-        let turns = session.upgrade().ok_or_else(ended)?.requests.permits.clone();
-        let _turn = turns.acquire_owned().await.map_err(|_| ended())?;
-        let (asker, answer) = oneshot::channel();
-        let out = {
-            let line = session.upgrade().ok_or_else(ended)?;
-            line.requests.callers().insert(stream, asker);
-            line.sender()
-        };
-        let _asked = CancelOnDrop { session, stream };
-        let message = ring_proto::agent::v1::ControlMessage { message: Some(Message::Question(Question { stream, ..question })) };
-        out.send(Ok(message)).await.map_err(|_| ended())?;
-        drop(out);
-        answer.await.map_err(|_| ended())
-    })
-    .await
 }

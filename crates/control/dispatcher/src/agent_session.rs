@@ -26,8 +26,9 @@ use super::drain_on_stop;
 use super::ingress;
 use super::log_search;
 use super::network;
-use super::service::SessionContext;
+use super::session_context::SessionContext;
 use super::session_registry::{AgentSender, SessionGuard, SessionItem};
+use crate::session_end::SessionEnd;
 
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 /// An agent waits 15 seconds for its welcome message.
@@ -37,30 +38,6 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Highest number of claims or reports of one agent that wait to be committed.
 const MAX_PENDING: usize = 64;
-
-pub(super) enum SessionEnd {
-    /// The agent closed the session or cannot be reached.
-    Closed,
-    /// The control node ends the session.
-    Goodbye {
-        /// The reason for the agent.
-        reason: String,
-        /// The node was removed or replaced, so the agent must not connect again.
-        fatal: bool,
-    },
-    /// The data directory of the agent is a copy, and the original runs.
-    Copy(String),
-}
-
-impl SessionEnd {
-    pub(super) fn goodbye(reason: impl Into<String>) -> Self {
-        Self::Goodbye { reason: reason.into(), fatal: false }
-    }
-
-    pub(super) fn removed() -> Self {
-        Self::Goodbye { reason: "this node was removed from the cluster".to_owned(), fatal: true }
-    }
-}
 
 /// One agent session.
 pub(super) struct AgentSession {
@@ -112,7 +89,7 @@ impl AgentSession {
         let version = self.context.store.local_state().cluster_version();
         let (epoch, revision) = applicant.register(&self.context, version, downgrade_node_info(version, info)).await?;
         let stopping = || SessionEnd::goodbye("this control node is stopping");
-        claims::wait_applied(&self.context.store, revision).await.ok_or_else(stopping)?;
+        crate::wait_applied(&self.context.store, revision).await.ok_or_else(stopping)?;
         self.context.heartbeats.record(self.node, epoch, Vec::new(), None);
         let changes = self.context.notifier.subscribe([Topic::Cluster, Topic::Node(self.node)]);
         let sent = self.send_initial_state(epoch).await?;

@@ -9,7 +9,8 @@ use ring_store::Store;
 use ring_types::{ClusterVersion, Epoch, ExitOutcome, Feature, InstanceId, NodeId, RequestId, UnknownExit};
 
 use super::provision;
-use super::service::SessionContext;
+use super::session_context::SessionContext;
+use crate::applied::wait_applied;
 
 /// Highest size of a reply in bytes. Agents accept messages of up to 64 MiB.
 const MAX_REPLY_BYTES: usize = 32 << 20;
@@ -140,21 +141,4 @@ async fn commit(
         Reply::Refused(refusal) => Err(refusal.to_string()),
         _ => Ok(()),
     }
-}
-
-/// Waits until the local state contains the log entry at `revision`. None means that the store was shut down.
-pub async fn wait_applied(store: &Store, revision: ring_types::Revision) -> Option<State> {
-    let state = store.local_state();
-    if state.revision() >= revision {
-        return Some(state);
-    }
-    let mut watch = store.watch();
-    let mut state = watch.state;
-    while state.revision() < revision {
-        state = match watch.changes.next().await? {
-            ring_store::Update::Change(change) => change.state,
-            ring_store::Update::Lagged { state } => state,
-        };
-    }
-    Some(state)
 }

@@ -4,8 +4,8 @@ use ring_proto::agent::v1::{LeaveReply, LeaveRequest};
 use ring_state::{AuditContext, AuditedCommand, Command, Drain, Instance, NodeUpdate, Reply, State};
 use ring_types::{NodeId, RequestId, Span};
 
-use super::claims::wait_applied;
-use super::service::SessionContext;
+use super::applied::wait_applied;
+use super::session_context::SessionContext;
 
 /// Starts the drain unless the node is already draining. Returns the number of live instances.
 pub(super) async fn handle(context: &SessionContext, node: NodeId, request: &LeaveRequest) -> LeaveReply {

@@ -13,7 +13,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-use super::agent_request::{ANSWER_TIMEOUT, AgentRequestError, FORWARD_EXTRA, with_timeout};
+use super::agent_request::FORWARD_EXTRA;
+use super::request_error::{ANSWER_TIMEOUT, AgentRequestError, with_timeout};
 use super::session_locator::SessionLocator;
 use super::session_registry::{SessionItem, StreamGuard};
 use super::{Peers, SessionRegistry};

@@ -19,7 +19,7 @@ use tonic::Status;
 
 use self::sent_view::SentView;
 use super::change_notifier::{ChangeSet, Topic};
-use super::service::SessionContext;
+use super::session_context::SessionContext;
 use super::session_registry::AgentSender;
 
 /// The shortest time between two updates for one node. Changes in this time share one update.

@@ -11,7 +11,7 @@ use ring_types::NodeId;
 use ring_types::network::{NodeNetwork, NodeTunnel};
 
 use super::change_notifier::Topic;
-use super::service::SessionContext;
+use super::session_context::SessionContext;
 use super::session_registry::AgentSender;
 
 /// The shortest time between two updates for one node. Changes in this time share one message.

@@ -9,10 +9,12 @@ use ring_proto::agent::v1::control_message::Message;
 use ring_proto::agent::v1::{Answer, ControlMessage, LogCredit, LogLine, Question, StreamCancel, StreamEnd, exec_output};
 use ring_types::NodeId;
 use tokio::sync::mpsc;
+use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-use super::agent_request::{self, AgentRequestError, PendingRequests};
+use super::pending_requests::PendingRequests;
+use super::request_error::{ANSWER_TIMEOUT, AgentRequestError, with_timeout};
 
 /// Longest wait for a busy session.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -124,7 +126,7 @@ impl SessionRegistry {
     /// [`AgentRequestError::NotConnected`] when the agent has no session here, other errors without an answer.
     pub(super) async fn request(&self, node: NodeId, question: Question) -> Result<Answer, AgentRequestError> {
         let line = self.lock().get(&node).map(Arc::downgrade).ok_or(AgentRequestError::NotConnected)?;
-        agent_request::ask(line, self.inner.next.fetch_add(1, Ordering::Relaxed), question).await
+        ask(line, self.inner.next.fetch_add(1, Ordering::Relaxed), question).await
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<NodeId, Arc<SessionHandle>>> {
@@ -232,4 +234,50 @@ impl Drop for StreamGuard {
             line.cancel_stream(self.stream);
         }
     }
+}
+
+impl From<SessionError> for AgentRequestError {
+    fn from(closed: SessionError) -> Self {
+        match closed {
+            SessionError::NotConnected => Self::NotConnected,
+            SessionError::Busy => Self::Interrupted("the agent session is busy".to_owned()),
+        }
+    }
+}
+
+/// Cancels a request when its caller stops waiting.
+struct CancelOnDrop {
+    session: Weak<SessionHandle>,
+    stream: u64,
+}
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        let Some(line) = self.session.upgrade() else { return };
+        if line.requests.callers().remove(&self.stream).is_some() {
+            line.cancel_stream(self.stream);
+        }
+    }
+}
+
+/// Sends a request through one session. It holds no strong reference to the session, so that the end of the session ends the
+/// wait.
+async fn ask(session: Weak<SessionHandle>, stream: u64, question: Question) -> Result<Answer, AgentRequestError> {
+    with_timeout(ANSWER_TIMEOUT, async {
+        let ended = || AgentRequestError::Interrupted("the agent session ended".to_owned());
+        let turns = session.upgrade().ok_or_else(ended)?.requests.permits.clone();
+        let _turn = turns.acquire_owned().await.map_err(|_| ended())?;
+        let (asker, answer) = oneshot::channel();
+        let out = {
+            let line = session.upgrade().ok_or_else(ended)?;
+            line.requests.callers().insert(stream, asker);
+            line.sender()
+        };
+        let _asked = CancelOnDrop { session, stream };
+        let message = ring_proto::agent::v1::ControlMessage { message: Some(Message::Question(Question { stream, ..question })) };
+        out.send(Ok(message)).await.map_err(|_| ended())?;
+        drop(out);
+        answer.await.map_err(|_| ended())
+    })
+    .await
 }

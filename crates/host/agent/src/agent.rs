@@ -14,8 +14,9 @@ use tokio::task::JoinSet;
 use tokio_stream::StreamExt as _;
 use tokio_util::sync::CancellationToken;
 
+use crate::backoff::backoff;
 use crate::config::AgentConfig;
-use crate::context::{Context, backoff, boot_id};
+use crate::context::{Context, boot_id};
 use crate::data::blobs::Blobs;
 use crate::data::freezer::Freezer;
 use crate::data::uploads::{self, Uploads};
@@ -35,10 +36,11 @@ use crate::instance::ledger::Ledger;
 use crate::instance::outbox::Outbox;
 use crate::observation::export::{Collector, Export};
 use crate::observation::history::{self, UsageHistory};
-use crate::observation::metrics::StatsCache;
 use crate::observation::search::Searches;
 use crate::observation::stats::Sampler;
-use crate::observation::usage::{self, UsageBuffer};
+use crate::observation::stats_cache::StatsCache;
+use crate::observation::usage::{self};
+use crate::observation::usage_buffer::UsageBuffer;
 use crate::session::last_heartbeat::{LastHeartbeat, since_boot};
 use crate::session::{Connection, Sessions};
 
@@ -98,7 +100,7 @@ impl Agent {
         // Dropping this future aborts these tasks.
         let mut parts = JoinSet::new();
         let reports = RuntimeReports::new(&context, &instances);
-        parts.spawn(storage::clean_up(Arc::clone(&context), Arc::clone(&instances)));
+        parts.spawn(storage::cleaner::clean_up(Arc::clone(&context), Arc::clone(&instances)));
         for runtime in context.runtimes.values() {
             parts.spawn(reports.clone().watch(Arc::clone(runtime), Arc::clone(&context), Arc::clone(&instances)));
             let (runtime, instances, context) = (Arc::clone(runtime), Arc::clone(&instances), Arc::clone(&context));
@@ -149,9 +151,9 @@ fn spawn_host_care(parts: &mut JoinSet<String>, context: &Arc<Context>, instance
     let counting = Arc::clone(context);
     parts.spawn(async move { counting.ingress.read_traffic(&counting.history).await });
     parts.spawn(usage::measure_periodically(Arc::clone(context), Arc::clone(instances)));
-    parts.spawn(host_usage::measure_periodically(Arc::clone(context)));
-    parts.spawn(history::sample_periodically(Arc::clone(context), Arc::clone(instances)));
-    parts.spawn(crate::host::disk::run(Arc::clone(context), Arc::clone(instances)));
+    parts.spawn(host_usage::measure_periodically(Arc::clone(&context.host_usage)));
+    parts.spawn(history::sampler::sample_periodically(Arc::clone(context), Arc::clone(instances)));
+    parts.spawn(crate::host::disk::care::run(Arc::clone(context), Arc::clone(instances)));
     parts.spawn(uploads::cleaner::run(Arc::clone(context), Arc::clone(instances)));
     parts.spawn(maintain_logs(Arc::clone(context), Arc::clone(instances)));
 }
@@ -176,7 +178,7 @@ pub(crate) fn open_context(
         outbox: Outbox::default(),
         stats: Sampler::default(),
         stats_cache: StatsCache::default(),
-        host_usage: HostHistory::default(),
+        host_usage: Arc::default(),
         history: UsageHistory::new(&config.data_dir),
         disks,
         export: export.map(Arc::new),

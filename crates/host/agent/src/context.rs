@@ -12,6 +12,7 @@ use ring_types::{ClusterVersion, Feature, InstanceId, NodeId, RuntimeKind, Start
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::backoff::backoff;
 use crate::config::AgentTiming;
 use crate::data::blobs::Blobs;
 use crate::data::freezer::Freezer;
@@ -29,10 +30,10 @@ use crate::instance::ledger::Ledger;
 use crate::instance::outbox::Outbox;
 use crate::observation::export::Export;
 use crate::observation::history::UsageHistory;
-use crate::observation::metrics::StatsCache;
 use crate::observation::search::Searches;
 use crate::observation::stats::Sampler;
-use crate::observation::usage::UsageBuffer;
+use crate::observation::stats_cache::StatsCache;
+use crate::observation::usage_buffer::UsageBuffer;
 use crate::session::Connection;
 use crate::session::last_heartbeat::LastHeartbeat;
 
@@ -46,7 +47,7 @@ pub(crate) struct Context {
     pub(crate) outbox: Outbox,
     pub(crate) stats: Sampler,
     pub(crate) stats_cache: StatsCache,
-    pub(crate) host_usage: HostHistory,
+    pub(crate) host_usage: Arc<HostHistory>,
     pub(crate) history: Arc<UsageHistory>,
     pub(crate) disks: Disks,
     pub(crate) searches: Searches,
@@ -96,13 +97,6 @@ impl Context {
     pub(crate) fn runtime(&self, kind: RuntimeKind) -> Option<Arc<dyn Runtime>> {
         self.runtimes.get(&kind).cloned()
     }
-}
-
-/// Delay before attempt `failures` + 1. It doubles from `first` to `longest`. A random part of up to one half is subtracted, so
-/// that nodes that failed together do not retry together.
-pub(crate) fn backoff(failures: u32, (first, longest): (Duration, Duration)) -> Duration {
-    let doubled = first.saturating_mul(1_u32 << failures.saturating_sub(1).min(20)).min(longest);
-    doubled.mul_f64(rand::rng().random_range(0.5..=1.0))
 }
 
 /// Boot id of the host. Empty when it cannot be read.

@@ -1,6 +1,7 @@
 //! The life of instances: `step` decides, `task` acts, and `ledger` remembers.
 
 pub(crate) mod attachment;
+pub(crate) mod client_request;
 pub mod desired;
 pub(crate) mod health;
 pub(crate) mod instances;

@@ -5,6 +5,8 @@
 //! - The agent does not know why, where else or how often an instance runs. The planner decides that.
 
 mod agent;
+mod backoff;
+mod blocking;
 mod config;
 mod context;
 mod data;
@@ -13,6 +15,7 @@ mod host;
 mod instance;
 mod observation;
 mod session;
+mod short_id;
 
 pub use agent::Agent;
 pub use config::{AgentConfig, AgentTiming, ControlConnector, HostProcess};

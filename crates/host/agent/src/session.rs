@@ -1,6 +1,7 @@
 //! Sessions with control nodes. The agent connects to one control node after another while it runs.
 
 mod addresses;
+mod connection;
 mod event_loop;
 mod exec;
 mod forward;
@@ -9,6 +10,7 @@ mod incarnation;
 pub(crate) mod last_heartbeat;
 mod leftovers;
 mod logs;
+mod open;
 mod removals;
 mod requests;
 mod runs;
@@ -30,8 +32,11 @@ use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
+pub use self::connection::Connection;
+use self::open::{OpenSession, SessionEnd};
+use crate::backoff::backoff;
 use crate::config::{AgentConfig, ControlConnector};
-use crate::context::{Context, backoff};
+use crate::context::Context;
 use crate::instance::instances::Instances;
 use crate::session::last_heartbeat::since_boot;
 pub(crate) use addresses::Addresses;
@@ -52,25 +57,6 @@ const REDIAL_FIRST: Duration = Duration::from_millis(100);
 /// Longest additional delay, for each omitted heartbeat and each of the first three failures.
 const REDIAL_SPREAD: Duration = Duration::from_secs(2);
 
-/// Connection of the agent to the control plane.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Connection {
-    /// Address of the control node of the current session.
-    pub control_node: Option<String>,
-    /// Name of this node, from the last welcome message.
-    pub node_name: String,
-    /// Epoch of the latest session.
-    pub epoch: Option<Epoch>,
-}
-
-#[derive(Debug)]
-enum SessionEnd {
-    /// The connection failed or was closed.
-    Disconnected(String),
-    /// The node was removed from the cluster, or belongs to another host.
-    NodeRemoved(String),
-}
-
 /// Opens and runs the sessions.
 pub(crate) struct Sessions {
     config: AgentConfig,
@@ -83,15 +69,6 @@ pub(crate) struct Sessions {
     runs: Runs,
     /// The heartbeats that the last session could omit. The number grows with the cluster.
     pause: u32,
-}
-
-/// A session after the welcome message.
-struct OpenSession {
-    inbound: Streaming<ControlMessage>,
-    outgoing: mpsc::Sender<AgentMessage>,
-    logs: mpsc::Sender<AgentMessage>,
-    welcome: Welcome,
-    connector: Arc<dyn ControlConnector>,
 }
 
 impl Sessions {

@@ -16,10 +16,10 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
+use crate::backoff::backoff;
 use crate::config::AgentTiming;
-use crate::context::backoff;
 use crate::data::file::SavedValue;
-use crate::instance::mailbox::short_id;
+use crate::short_id::short_id;
 
 /// After a thaw, a program first handles the requests that have waited. Failed probes do not count for this time.
 const RECOVERY: Span = Span::seconds(2);

@@ -9,23 +9,20 @@ mod job;
 pub(crate) mod marks;
 mod pause;
 mod pipe;
+pub(crate) mod size_cache;
 pub(crate) mod sizes;
+pub(crate) mod stream;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ring_proto::agent::v1::volume_stream::Work;
-use ring_proto::agent::v1::{VolumeData, VolumeStream};
+use ring_proto::agent::v1::VolumeData;
 use ring_restic::KnownFolders;
-use ring_runtime::{ExecSession, RuntimeError, StoredVolume};
+use ring_runtime::StoredVolume;
 use ring_types::Name;
 use tokio::sync::{OwnedRwLockWriteGuard, Semaphore};
 
-use crate::context::Context;
 use crate::data::locks::Locks;
-use crate::instance::instances::Instances;
-use job::Job;
-use pipe::Input;
 
 /// A thread on a hanging disk outlives its session, so the limit of a session is not enough.
 const MAX_THREADS: usize = 64;
@@ -41,7 +38,7 @@ pub(crate) struct Volumes {
     repositories: Locks<String>,
     marks: Locks<PathBuf>,
     threads: Arc<Semaphore>,
-    sizes: sizes::Sizes,
+    sizes: size_cache::Sizes,
     target_folders: KnownFolders,
 }
 
@@ -52,7 +49,7 @@ impl Volumes {
             repositories: Locks::default(),
             marks: Locks::default(),
             threads: Arc::new(Semaphore::new(MAX_THREADS)),
-            sizes: sizes::Sizes::default(),
+            sizes: size_cache::Sizes::default(),
             target_folders: KnownFolders::in_data_dir(data_dir),
         }
     }
@@ -73,30 +70,4 @@ pub(crate) fn stored(data: &VolumeData) -> Result<StoredVolume, String> {
     let id = id.map(|id| id.parse().map_err(|_| format!("'{id}' is not a volume id"))).transpose()?;
     let name = |text: &str| Name::new(text).map_err(|error| format!("volume name '{text}' {error}"));
     Ok(StoredVolume { id, namespace: name(&data.namespace)?, name: name(&data.name)? })
-}
-
-/// Starts the work. Dropping the session cancels it.
-pub(crate) fn open(context: Arc<Context>, instances: Arc<Instances>, request: VolumeStream) -> Result<ExecSession, RuntimeError> {
-    let has_progress = matches!(request.work, Some(Work::Backup(_) | Work::Restore(_)));
-    Job::start(context, instances, has_progress.then_some(job::PROGRESS_INTERVAL), |job, input| run(job, input, request))
-}
-
-fn run(job: &Job, input: Input, request: VolumeStream) -> Result<()> {
-    let (mut lock, data) = (None, &request.volume.unwrap_or_default());
-    let mut volume = || -> Result<StoredVolume> {
-        let volume = stored(data)?;
-        lock = Some(job.wait(job.context.volumes.storage.get(key(&volume)).read_owned())?);
-        Ok(volume)
-    };
-    match request.work.ok_or(UNSUPPORTED)? {
-        Work::Export(_) => copy::export(job, &volume()?),
-        Work::Import(data) => copy::import(job, &volume()?, &data, input),
-        Work::Send(_) => copy::send(job, (&volume()?, data), input),
-        Work::Receive(data) => copy::receive(job, &volume()?, &data, input),
-        Work::Backup(backup) => backup::create(job, (&volume()?, data), backup, input),
-        Work::Restore(restore) => backup::restore(job, &volume()?, restore),
-        Work::List(repository) => backup::list(job, &repository),
-        Work::Forget(forget) => backup::forget(job, forget),
-        Work::Fetch(fetch) => job.wait(fetch::run(&job.context, fetch))?,
-    }
 }

@@ -3,11 +3,14 @@
 //! `docs/design/runtimes.md#image-clean-up` explains the rules.
 
 mod candidates;
+pub(crate) mod care;
 mod cleaner;
 mod locks;
+pub(crate) mod measurements;
 mod prepare;
 mod prune;
 mod records;
+pub(crate) mod request;
 mod rules;
 mod space;
 #[cfg(test)]
@@ -23,19 +26,22 @@ use ring_runtime::Runtime;
 use ring_types::{NodeInfo, RuntimeKind};
 use tokio::sync::{mpsc, watch};
 
-pub(crate) use self::cleaner::Assigned;
-use self::cleaner::Request;
 use self::locks::ImageLocks;
-use self::prune::LatestPrune;
+use self::measurements::Measurements;
 use self::records::RecordFile;
+pub(crate) use self::request::Assigned;
+use self::request::Request;
 pub use self::rules::DiskRules;
-use self::space::Measurements;
+use crate::blocking::lock;
 use crate::context::Context;
 use crate::instance::instances::Instances;
 use crate::observation::archive::{Archive, Limits};
 
 /// Maximum number of waiting requests for a clean-up. A preparation that finds the queue full continues without waiting.
 const MAX_REQUESTS: usize = 256;
+
+/// The id and the progress of a clean-up.
+type LatestPrune = (u32, watch::Receiver<wire::PruneProgress>);
 
 /// The disks of this host, and the images and the archived output on them.
 pub(crate) struct Disks {
@@ -54,7 +60,7 @@ pub(crate) struct Disks {
     queue: tokio::sync::Mutex<mpsc::Receiver<Request>>,
     latest_prune: Mutex<Option<LatestPrune>>,
     /// Returns the size and free space of the file system of a directory.
-    gauge: space::Gauge,
+    gauge: measurements::Gauge,
 }
 
 impl Disks {
@@ -76,7 +82,7 @@ impl Disks {
             requests,
             queue: queue.into(),
             latest_prune: Mutex::default(),
-            gauge: Arc::new(space::of_directory),
+            gauge: Arc::new(measurements::of_directory),
         }
     }
 
@@ -111,16 +117,4 @@ impl Disks {
             let _ = changes.changed().await;
         }
     }
-}
-
-/// Measures the disks and cleans them up. Never returns.
-pub(crate) async fn run(context: Arc<Context>, instances: Arc<Instances>) -> String {
-    tokio::select! {
-        why = context.disks.measure_periodically() => why,
-        why = context.disks.clean_periodically(|| instances.assigned_images()) => why,
-    }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -14,7 +14,7 @@ use ring_types::{InstanceId, Resources};
 
 use self::stall::{Shortage, StallDetector};
 use crate::instance::instances::Instances;
-use crate::instance::mailbox::short_id;
+use crate::short_id::short_id;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// A usage below this share of the host's memory is not the cause of a stall.

@@ -14,7 +14,8 @@ use ring_types::{Feature, Goal, InstanceId, Kind, Prerequisite, Specification};
 use tokio::time::{Instant, sleep};
 
 use crate::context::Context;
-use crate::instance::instances::{Instances, Running};
+use crate::instance::instances::Instances;
+use crate::instance::instances::shutdown::Running;
 use crate::instance::step::Shutdown;
 
 /// The time for moves without `drain_on_stop`.

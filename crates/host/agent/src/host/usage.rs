@@ -9,8 +9,6 @@ use ring_types::Timestamp;
 use sysinfo::System;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
-use crate::context::Context;
-
 const INTERVAL: Duration = Duration::from_secs(10);
 /// The first CPU usage covers this time.
 const FIRST_INTERVAL: Duration = Duration::from_secs(1);
@@ -46,7 +44,7 @@ impl HostHistory {
 }
 
 /// Measures periodically. Returns only on a system that `sysinfo` does not support.
-pub(crate) async fn measure_periodically(context: Arc<Context>) -> String {
+pub(crate) async fn measure_periodically(history: Arc<HostHistory>) -> String {
     let mut system = match System::new() {
         Ok(system) => system,
         Err(error) => return format!("cannot measure the usage of this host: {error}"),
@@ -58,7 +56,7 @@ pub(crate) async fn measure_periodically(context: Arc<Context>) -> String {
         ticks.tick().await;
         system.refresh_cpu_usage();
         system.refresh_memory();
-        context.host_usage.record(now(), &system);
+        history.record(now(), &system);
     }
 }
 

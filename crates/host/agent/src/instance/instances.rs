@@ -1,7 +1,8 @@
 //! All instances of this node, each with its own task. Forwards messages of control nodes and runtimes to these tasks.
 
 mod mounts;
-mod shutdown;
+pub(crate) mod shutdown;
+mod views;
 mod writers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,14 +18,14 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::context::Context;
-use crate::instance::attachment::ClientRequest;
+use crate::instance::client_request::ClientRequest;
 use crate::instance::desired::{Assignment, Desired};
 use crate::instance::health::History;
-use crate::instance::mailbox::{ClaimAnswer, Mailbox, Presence, short_id};
+use crate::instance::mailbox::{ClaimAnswer, Mailbox, Presence};
 use crate::instance::record::Record;
 use crate::instance::task::InstanceTask;
 use crate::observation::archive::Origin;
-pub(crate) use shutdown::Running;
+use crate::short_id::short_id;
 
 /// The content of an assignment message.
 #[derive(Debug)]
@@ -326,8 +327,12 @@ impl Instances {
         };
         state.entries.insert(instance, known);
         // Without the boxes, each of the nested futures below reserves room for its own copy.
-        let task =
-            Box::new(InstanceTask::new((Arc::clone(&self.context), Arc::downgrade(self)), instance, (mailbox, history), record));
+        let task = Box::new(InstanceTask::new(
+            (Arc::clone(&self.context), Arc::<Self>::downgrade(self)),
+            instance,
+            (mailbox, history),
+            record,
+        ));
         let (all, stop, panics) = (Arc::downgrade(self), self.stop.clone(), self.panics.clone());
         self.tracker.spawn(async move {
             let run = AssertUnwindSafe(Box::pin(task.run(|| remove_if_idle(&all, instance)))).catch_unwind();

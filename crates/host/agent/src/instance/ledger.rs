@@ -2,19 +2,19 @@
 //!
 //! One task writes. It combines all waiting changes into one frame and one fsync.
 
+mod error;
 mod file;
 mod frame;
 mod reserve;
 
 use std::collections::BTreeMap;
-use std::io;
 use std::iter::{from_fn, once};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::Path;
 
 use ring_types::{InstanceId, NodeId};
 use tokio::sync::{mpsc, oneshot};
 
+pub use self::error::LedgerError;
 use crate::instance::record::Record;
 use crate::instance::step::Durability;
 use file::LedgerFile;
@@ -25,46 +25,6 @@ const QUEUE: usize = 256;
 
 /// A change of one record. None deletes it.
 type Change = (InstanceId, Option<Record>);
-
-/// Why the ledger cannot be opened, read or written.
-#[derive(Debug, Clone, thiserror::Error)]
-pub enum LedgerError {
-    /// The file system reported an error.
-    #[error("cannot {action} {}: {cause}", path.display())]
-    Io {
-        /// The failed operation.
-        action: &'static str,
-        /// The affected file.
-        path: PathBuf,
-        /// Error of the operating system.
-        #[source]
-        cause: Arc<io::Error>,
-    },
-    /// Another agent uses the ledger.
-    #[error("{} is in use by another agent; stop that agent first", .0.display())]
-    InUse(PathBuf),
-    /// The ledger belongs to another node.
-    #[error("{} belongs to node {owner}, but this is node {node}", path.display())]
-    WrongNode {
-        /// Path of the ledger.
-        path: PathBuf,
-        /// Node that wrote the ledger.
-        owner: NodeId,
-        /// Node that tried to open it.
-        node: NodeId,
-    },
-    /// The file has a newer format or is not a ledger.
-    #[error("cannot read the ledger {}: {cause}", path.display())]
-    Format {
-        /// Path of the ledger.
-        path: PathBuf,
-        /// Reason.
-        cause: String,
-    },
-    /// The writer has stopped.
-    #[error("the ledger is closed")]
-    Closed,
-}
 
 struct WriteRequest {
     change: Change,

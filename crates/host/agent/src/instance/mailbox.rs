@@ -5,12 +5,12 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ring_runtime::{AnonymousVolumes, MountedFile, RegistryLogin};
-use ring_types::{Health, InstanceId, InstanceState, RuntimeKind, VolumeId};
+use ring_types::{Health, InstanceState, RuntimeKind, VolumeId};
 use tokio::sync::Notify;
 
 use crate::data::blobs::StoredImages;
 use crate::data::freezer::FreezeState;
-use crate::instance::attachment::ClientRequest;
+use crate::instance::client_request::ClientRequest;
 use crate::instance::desired::Desired;
 use crate::instance::step::Shutdown;
 
@@ -165,10 +165,4 @@ impl Mailbox {
     pub(crate) fn set_runtime(&self, kind: RuntimeKind) {
         self.state.lock().unwrap_or_else(PoisonError::into_inner).runtime = Some(kind);
     }
-}
-
-/// The last eight digits of an instance id, for log messages. The first ones are a time, and often equal.
-pub(crate) fn short_id(instance: InstanceId) -> String {
-    let mut text = instance.to_string();
-    text.split_off(text.len() - 8)
 }

@@ -12,6 +12,7 @@
 //! Data has one writer on a host: an instance does not start while [`RunState::other_writer`] is set.
 
 mod facts;
+mod kinds;
 
 use ring_runtime::Observed;
 use ring_state::InstanceReport;
@@ -20,6 +21,7 @@ use ring_types::{ExitOutcome, Goal, InstanceState, Span, StartFailure, UnknownEx
 use crate::instance::desired::{Assignment, Desired};
 use crate::instance::record::{Phase, Record};
 
+pub use self::kinds::{Durability, Step};
 pub(crate) use facts::is_probed;
 pub use facts::{Claim, Client, InstanceFacts, RunState, Shutdown};
 
@@ -30,42 +32,6 @@ const ORPHAN_GRACE: Span = Span::seconds(10);
 const WRITER_POLL: Span = Span(250);
 /// Time between two checks whether the contact with the cluster has returned. An answered heartbeat wakes no task.
 const CONTACT_POLL: Span = Span(250);
-
-/// One step. Afterwards the facts have changed or are read again.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
-    /// Wait until a fact changes.
-    Wait,
-    /// Wait for this time, or until a fact changes.
-    WaitFor(Span),
-    /// Inspect the instance in the runtime.
-    Inspect,
-    /// Request the claim from the cluster.
-    AskClaim,
-    /// Write this record to the ledger.
-    Write(Box<Record>, Durability),
-    /// Pull the image and create the instance.
-    Prepare,
-    /// Start the instance.
-    Start,
-    /// Stop the instance with this grace period.
-    Stop(Span),
-    /// Remove the instance from the runtime.
-    Remove,
-    /// Queue this report until it is committed. A later report of the same instance replaces it.
-    Report(Box<InstanceReport>),
-    /// Delete the record, because neither this host nor the cluster has the instance.
-    Forget,
-}
-
-/// When a record counts as written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Durability {
-    /// After an fsync.
-    Fsync,
-    /// Immediately. If a crash of the host loses the record, the agent repeats a request but loses no exit status.
-    Lazy,
-}
 
 pub fn next_step(facts: &InstanceFacts<'_>) -> Step {
     let Some(record) = facts.record else { return without_record(facts) };

@@ -7,29 +7,52 @@ mod interruption;
 mod prepare;
 mod watch;
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
+use ring_runtime::AnonymousVolumes;
 use ring_runtime::{ExecSession, Observed, Runtime, RuntimeError, RuntimeErrorKind, now};
 use ring_state::InstanceReport;
 use ring_types::{Feature, Goal, InstanceId, RuntimeKind, Span};
+use ring_types::{Name, Specification};
 use tokio_util::task::AbortOnDropHandle;
 
-use self::clearing::Clearing;
-use crate::context::{Context, backoff};
-use crate::instance::attachment::{Attachment, ClientRequest};
+use crate::backoff::backoff;
+use crate::context::Context;
+use crate::instance::attachment::Attachment;
+use crate::instance::client_request::ClientRequest;
 use crate::instance::desired::Desired;
 use crate::instance::health::{History, Prober};
-use crate::instance::instances::Instances;
 use crate::instance::ledger::LedgerError;
-use crate::instance::mailbox::{ClaimAnswer, Grant, InstanceUpdate, Mailbox, short_id};
+use crate::instance::mailbox::{ClaimAnswer, Grant, InstanceUpdate, Mailbox};
 use crate::instance::record::{Phase, Record};
 use crate::instance::step::{Claim, Client, Durability, InstanceFacts, RunState, Shutdown, Step, next_step};
 use crate::session::last_heartbeat::since_boot;
+use crate::short_id::short_id;
+
+/// The other instances of this node, with which an instance can share data.
+pub(crate) trait Neighbours: Send + Sync {
+    fn current_uploads(&self, namespace: &Name) -> BTreeSet<String>;
+    fn has_other_writer(&self, instance: InstanceId, spec: &Specification, slot_volumes: &AnonymousVolumes) -> bool;
+}
+
+/// The removal of an ended job from its runtime.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Clearing {
+    Unplanned,
+    Due {
+        at: tokio::time::Instant,
+        failures: u32,
+    },
+    Done,
+    /// The instance has anonymous volumes, or output that the archive does not take.
+    Refused,
+}
 
 pub(crate) struct InstanceTask {
     context: Arc<Context>,
     /// All instances of this node.
-    instances: Weak<Instances>,
+    instances: Weak<dyn Neighbours>,
     instance: InstanceId,
     mailbox: Arc<Mailbox>,
     /// Results of the health checks, for requests of control nodes.
@@ -71,7 +94,7 @@ enum StepError {
 impl InstanceTask {
     /// Creates a task that continues from the record in the ledger.
     pub(crate) fn new(
-        (context, instances): (Arc<Context>, Weak<Instances>),
+        (context, instances): (Arc<Context>, Weak<dyn Neighbours>),
         instance: InstanceId,
         (mailbox, history): (Arc<Mailbox>, Arc<History>),
         record: Option<Record>,

@@ -7,6 +7,7 @@ mod deletions;
 mod file;
 mod held;
 mod lines;
+mod origin;
 mod store;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -18,19 +19,20 @@ use std::time::Duration;
 
 use ring_proto::agent::v1::{LogSelection, LogsDeleted, Namespaces};
 use ring_runtime::{Runtime, now};
-use ring_types::{DeploymentId, InstanceId, Name, Revision, Timestamp};
-use serde::{Deserialize, Serialize};
+use ring_types::{InstanceId, Timestamp};
 use tokio::sync::{Mutex, Notify, Semaphore, watch};
 use tokio::time::timeout;
 
 use self::copy::Output;
 use self::deletions::{Cause, Deletions};
 pub(crate) use self::file::{BLOCK_BYTES, Reader};
+pub(crate) use self::origin::Origin;
 pub(crate) use self::store::{Entry, Limits};
 use self::store::{Store, is_in_deleted_namespace};
+use crate::blocking::blocking;
 use crate::data::file::SavedValue;
 use crate::data::locks::Locks;
-use crate::instance::mailbox::short_id;
+use crate::short_id::short_id;
 
 /// Number of instances whose output is copied at the same time.
 const MAX_COPIES: usize = 2;
@@ -39,45 +41,6 @@ const MAX_DELAY: Duration = Duration::from_mins(1);
 /// Longest wait for the start of a copy. The rest of [`MAX_DELAY`] is for the copy and its file.
 const TURN_TIMEOUT: Duration = Duration::from_secs(40);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
-
-/// The owner of the output of an instance. The cluster forgets it with the instance.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Origin {
-    pub(crate) namespace: Name,
-    /// Differs between a deleted namespace and a new one with its name.
-    pub(crate) namespace_key: u64,
-    /// Name of the deployment.
-    pub(crate) name: Name,
-    pub(crate) deployment: DeploymentId,
-    /// The scheduled job, if the deployment is one of its runs.
-    pub(crate) schedule: Option<Name>,
-    pub(crate) slot: u32,
-    /// A revision in which the namespace existed.
-    pub(crate) revision: Revision,
-    /// Time of the first assignment that had this data.
-    pub(crate) assigned_at: Timestamp,
-    /// The manifest has `logs.archive: false`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) no_archive: bool,
-    /// The manifest has `logs.export: false`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) no_export: bool,
-}
-
-impl Origin {
-    pub(crate) fn is_in(&self, selection: &LogSelection) -> bool {
-        let is_named = |text: &String| {
-            self.name.as_str() == text.as_str()
-                || self.schedule.as_ref().is_some_and(|schedule| schedule.as_str() == text.as_str())
-                || text.parse::<DeploymentId>().is_ok_and(|id| id == self.deployment)
-        };
-        self.is_in_namespace(selection) && (selection.deployments.is_empty() || selection.deployments.iter().any(is_named))
-    }
-
-    fn is_in_namespace(&self, selection: &LogSelection) -> bool {
-        self.namespace_key == selection.namespace_key && self.namespace.as_str() == selection.namespace.as_str()
-    }
-}
 
 /// The part of the output of an instance that the archive has received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -273,15 +236,5 @@ impl Archive {
             result
         })
         .await
-    }
-}
-
-/// Runs file operations and long computations on another thread, so that they do not delay heartbeats.
-pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    match tokio::task::spawn_blocking(work).await {
-        Ok(result) => result,
-        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-        // The process is ending.
-        Err(_) => std::future::pending().await,
     }
 }

@@ -20,12 +20,10 @@ use ring_types::output::OutputBatch;
 use ring_types::{InstanceId, RuntimeKind, Timestamp};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, Semaphore};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, timeout};
 use tokio_util::sync::CancellationToken;
 
 use self::cursor::Cursor;
-use self::follower::Follower;
 use crate::data::file::SavedValue;
 use crate::observation::archive::{Archive, Copied, Origin};
 
@@ -171,25 +169,6 @@ impl Export {
         let Some(time) = self.cursors.lock().exported_until else { return };
         for entry in self.archive.entries_after(time).await {
             self.add(entry.header.instance, entry.header.origin.clone(), None);
-        }
-    }
-
-    async fn run_followers(self: &Arc<Self>) -> String {
-        let mut tasks = JoinSet::new();
-        loop {
-            let new = std::mem::take(&mut self.followers().new);
-            for follower in new.into_iter().filter_map(|instance| Follower::new(self, instance)) {
-                tasks.spawn(follower.run());
-            }
-            tokio::select! {
-                () = self.has_new.notified() => {}
-                Some(ended) = tasks.join_next() => {
-                    // The agent then restarts, and continues from the saved cursors.
-                    if let Some(panic) = ended.err().and_then(|error| error.try_into_panic().ok()) {
-                        std::panic::resume_unwind(panic);
-                    }
-                }
-            }
         }
     }
 

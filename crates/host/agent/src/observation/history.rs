@@ -2,7 +2,7 @@
 
 mod files;
 pub(crate) mod requests;
-mod sampler;
+pub(crate) mod sampler;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,7 +14,6 @@ use ring_types::Timestamp;
 use tokio::task::spawn_blocking;
 
 use self::files::DayFiles;
-pub(crate) use self::sampler::sample_periodically;
 
 const MINUTE_MS: i64 = 60_000;
 /// A message above 4 MiB would end the session.

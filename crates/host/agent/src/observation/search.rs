@@ -11,6 +11,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ring_proto::agent::v1::{LogPage, LogSearch};
+use ring_runtime::Runtime;
+use ring_types::InstanceId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -18,14 +20,20 @@ use tokio_util::task::AbortOnDropHandle;
 use self::merge::Merge;
 use self::scanner::Filter;
 use self::source::{Shared, Source};
-use crate::instance::instances::Instances;
-use crate::observation::archive::{Archive, blocking};
+use crate::blocking::blocking;
+use crate::observation::archive::Archive;
 
 const MAX_SEARCHES: usize = 16;
 /// A request waits this time for a page, and then gets an empty one. It is shorter than the timeout of control nodes.
 const PAGE_WAIT: Duration = Duration::from_secs(2);
 /// A search ends when its reader requests no page for this time.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(10);
+
+/// The instances of this node, whose output is still in their runtimes.
+pub(crate) trait LiveInstances: Sync {
+    fn is_removed(&self, instance: InstanceId) -> bool;
+    fn runtime_of(&self, instance: InstanceId) -> Option<Arc<dyn Runtime>>;
+}
 
 /// The running searches. They outlive a session, so a reader can continue through another control node.
 pub(crate) struct Searches {
@@ -53,7 +61,7 @@ impl Searches {
     pub(crate) async fn start(
         &self,
         archive: &Arc<Archive>,
-        instances: &Instances,
+        instances: &impl LiveInstances,
         search: LogSearch,
     ) -> Result<LogPage, String> {
         let place = Arc::clone(&self.places).try_acquire_owned();

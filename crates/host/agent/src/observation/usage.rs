@@ -1,7 +1,6 @@
 //! Measures the load of instances with autoscaling and sends it with the heartbeats. Only the leader stores it.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -18,25 +17,6 @@ use crate::instance::instances::Instances;
 const MEASURE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Maximum number of concurrent measurements.
 const MAX_CONCURRENT: usize = 64;
-
-/// Measurements that were not sent yet: the newest one for each instance.
-#[derive(Debug, Default)]
-pub(crate) struct UsageBuffer(Mutex<BTreeMap<InstanceId, InstanceUsage>>);
-
-impl UsageBuffer {
-    /// Removes and returns all measurements.
-    pub(crate) fn take(&self) -> Vec<InstanceUsage> {
-        std::mem::take(&mut *self.lock()).into_values().collect()
-    }
-
-    fn put(&self, instance: InstanceId, usage: InstanceUsage) {
-        self.lock().insert(instance, usage);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<InstanceId, InstanceUsage>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 /// Measures periodically. Never returns. Failed measurements are not sent, because the leader must not treat them as idle.
 pub(crate) async fn measure_periodically(context: Arc<Context>, instances: Arc<Instances>) -> String {

@@ -311,7 +311,7 @@ impl SessionLoop {
     fn start_exec(&mut self, mut start: ExecStart) -> Result<(), SessionEnd> {
         let answer = if let Some(request) = start.volume.take() {
             let (context, instances) = (Arc::clone(&self.context), Arc::clone(&self.instances));
-            self.execs.begin(&start, async move { Ok(crate::data::volumes::open(context, instances, request)?) })
+            self.execs.begin(&start, async move { Ok(crate::data::volumes::stream::open(context, instances, request)?) })
         } else if start.attach {
             self.execs.attach(&self.instances, &start)
         } else if let Some(port) = start.port {

@@ -18,7 +18,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
 use super::streams::{StreamError, StreamSender, Streams, find_instance, rejection};
-use crate::instance::attachment::ClientRequest;
+use crate::instance::client_request::ClientRequest;
 use crate::instance::instances::Instances;
 
 /// Maximum number of commands in one session.

@@ -17,8 +17,9 @@ use ring_types::{
 use crate::data::blobs::StoredImages;
 use crate::instance::desired::Assignment;
 use crate::instance::instances::AssignmentUpdate;
-use crate::instance::mailbox::{ClaimAnswer, Grant, short_id};
+use crate::instance::mailbox::{ClaimAnswer, Grant};
 use crate::observation::archive::Origin;
+use crate::short_id::short_id;
 
 /// Reads an assignment message. An unreadable assignment is logged and skipped, but its instance still counts as listed.
 ///

@@ -16,8 +16,8 @@ use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
-use super::Source;
-use crate::context::backoff;
+use super::control_nodes::Source;
+use crate::backoff::backoff;
 
 /// Longest time without data. A busy control node answers after 20 seconds.
 const STALL_TIMEOUT: Duration = Duration::from_secs(45);

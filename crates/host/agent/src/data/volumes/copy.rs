@@ -11,7 +11,7 @@ use ring_types::{FINAL_PASS, LIVE_PASS, RuntimeKind, VolumeNote};
 use super::job::Job;
 use super::pipe::Input;
 use super::{Result, UNSUPPORTED, folder, marks};
-use crate::instance::mailbox::short_id;
+use crate::short_id::short_id;
 
 pub(super) fn export(job: &Job, volume: &StoredVolume) -> Result<()> {
     let (runtime, folder) = job.wait(folder::find(&job.context, volume))??;

@@ -16,13 +16,12 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
 use self::completeness::{Completeness, inspect};
+use self::strict_shell::CONFIRMATION;
 pub(super) use self::strict_shell::can_hide_failure;
 use super::Result;
 use super::job::{Job, POLL_INTERVAL};
 use super::pipe::{self, Feed};
 
-/// With this last line of its error output, a command vouches for its dump.
-const CONFIRMATION: &str = "dump complete";
 /// An error of one of these programs fails even a confirmed dump, because `set -e` ignores many failures.
 const CLIENTS: [&str; 8] = ["pg_dump", "pg_dumpall", "pg_basebackup", "psql", "mysqldump", "mariadb-dump", "mysql", "tar"];
 const START_TIMEOUT: Duration = Duration::from_secs(30);

@@ -14,7 +14,7 @@ use super::Result;
 use super::job::{CANCELLED, Job, POLL_INTERVAL};
 use crate::data::freezer::Freezer;
 use crate::instance::instances::Instances;
-use crate::instance::mailbox::short_id;
+use crate::short_id::short_id;
 
 /// Returns the result of `pass` only if all writers were frozen from its start to its end.
 pub(super) fn while_frozen<T>(

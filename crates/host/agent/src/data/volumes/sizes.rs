@@ -1,8 +1,6 @@
 //! The sizes of volumes. A measurement visits each file, so it runs in the background, and its result is cached.
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
@@ -11,6 +9,7 @@ use ring_runtime::StoredVolume;
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
+use super::size_cache::Entry;
 use super::{Result, folder, key, stored};
 use crate::context::Context;
 
@@ -19,28 +18,6 @@ const MAX_ENTRIES: usize = 4096;
 const VALIDITY: u32 = 100;
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(800);
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
-
-#[derive(Default)]
-pub(super) struct Sizes {
-    entries: Mutex<Entries>,
-    /// Allows one measurement at a time.
-    turn: tokio::sync::Mutex<()>,
-}
-
-type Entries = BTreeMap<PathBuf, watch::Sender<Entry>>;
-
-#[derive(Clone, Copy)]
-struct Entry {
-    bytes: Option<u64>,
-    /// None while a measurement waits or runs.
-    valid_until: Option<Instant>,
-}
-
-impl Sizes {
-    fn entries(&self) -> MutexGuard<'_, Entries> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 pub(crate) async fn answer(context: &Arc<Context>, volumes: &[VolumeData]) -> VolumeSizes {
     let sizes = volumes.iter().zip(0..).map(|(volume, position)| async move {

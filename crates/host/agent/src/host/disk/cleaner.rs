@@ -1,39 +1,24 @@
 //! Runs the clean-ups, one at a time.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use ring_proto::agent::v1::{PruneProgress, PrunedImage};
 use ring_runtime::{ImageStore, RuntimeError, RuntimeErrorKind, local_reference, now};
-use ring_types::{PullPolicy, RuntimeKind, Span, Specification};
-use tokio::sync::{oneshot, watch};
+use ring_types::{PullPolicy, RuntimeKind, Span};
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::candidates::{Candidate, Class, Inventory, candidates};
 use super::records::EngineRecords;
+use super::request::Assigned;
+use super::request::Request;
 use super::{Disks, MAX_REQUESTS};
 
 /// Longest time between two clean-ups.
 const INTERVAL: Duration = Duration::from_mins(1);
 /// An engine can finish a pull after its client has left. The record of such a pull stays for this time.
 const PULL_TIME: Span = Span::seconds(600);
-
-/// The specification and the image digest of each assignment.
-pub(crate) type Assigned = Vec<(Arc<Specification>, Option<String>)>;
-
-pub(super) enum Request {
-    /// The agent needs space. `done` receives the number of deleted images.
-    Room { full: bool, done: Option<oneshot::Sender<usize>> },
-    /// A user requests a clean-up.
-    Prune { all: bool, dry_run: bool, progress: watch::Sender<PruneProgress> },
-}
-
-impl Request {
-    pub(super) const fn routine() -> Self {
-        Self::Room { full: false, done: None }
-    }
-}
 
 /// One clean-up of all engines.
 struct Round<'a> {

@@ -10,8 +10,8 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::Disks;
-use super::cleaner::Request;
 use super::records::Pull;
+use super::request::Request;
 
 /// A preparation waits at most this time for a clean-up.
 const CLEAN_UP_TIMEOUT: Duration = Duration::from_mins(1);

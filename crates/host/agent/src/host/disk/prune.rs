@@ -6,16 +6,13 @@ use ring_proto::agent::v1::{PruneProgress, question};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::cleaner::Request;
-use super::{Disks, lock};
+use super::request::Request;
+use super::{Disks, LatestPrune, lock};
 
 /// A request waits this time for the end of the clean-up. It is shorter than the timeout of control nodes.
 const WAIT: Duration = Duration::from_secs(5);
 /// Maximum number of images and of errors in an answer, which has to fit into one message.
 const MAX_LISTED: usize = 2000;
-
-/// The id and the progress of a clean-up.
-pub(super) type LatestPrune = (u32, watch::Receiver<PruneProgress>);
 
 impl Disks {
     /// Starts or follows a clean-up, and returns its result so far.

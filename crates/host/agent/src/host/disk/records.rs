@@ -10,7 +10,7 @@ use ring_runtime::StoredImage;
 use ring_types::{RuntimeKind, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::lock;
+use crate::blocking::lock;
 
 /// Maximum number of deployments in the record of one image. The oldest one is dropped.
 const MAX_DEPLOYMENTS: usize = 32;

@@ -1,68 +1,21 @@
 //! Measures the free space of the file systems that the agent and the engines write to.
 
-use std::collections::BTreeMap;
-use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ring_proto::agent::v1 as wire;
 use ring_types::RuntimeKind;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
-use super::cleaner::Request;
+use super::measurements::Measured;
+use super::measurements::Space;
+use super::request::Request;
 use super::{Disks, lock};
 
 const INTERVAL: Duration = Duration::from_secs(5);
 /// Timeout of one measurement. A file system on a file server can hang.
 const TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The size of a file system in bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Space {
-    pub(super) device: u64,
-    /// Used and free bytes. As in `df`, blocks that are reserved for root count as neither.
-    pub(super) total: u64,
-    pub(super) free: u64,
-}
-
-pub(super) type Gauge = Arc<dyn Fn(&Path) -> Option<Space> + Send + Sync>;
-
-pub(super) fn of_directory(path: &Path) -> Option<Space> {
-    let (device, found) = (std::fs::metadata(path).ok()?.dev(), rustix::fs::statvfs(path).ok()?);
-    let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
-    let (used, free) = (bytes(found.f_blocks.saturating_sub(found.f_bfree)), bytes(found.f_bavail));
-    // Some file systems have no size.
-    (found.f_blocks > 0).then_some(Space { device, total: used.saturating_add(free), free })
-}
-
-#[derive(Default)]
-pub(super) struct Measurements {
-    /// The last known directories of each engine. Its disk is also measured while it does not answer.
-    directories: BTreeMap<RuntimeKind, Vec<PathBuf>>,
-    disks: Vec<Measured>,
-}
-
-struct Measured {
-    path: PathBuf,
-    space: Space,
-    pressure: bool,
-    /// The free space is so low that images are deleted.
-    low: bool,
-}
-
-impl Measurements {
-    pub(super) fn to_wire(&self) -> Vec<wire::Disk> {
-        let disk = |disk: &Measured| wire::Disk {
-            path: disk.path.display().to_string(),
-            total_bytes: disk.space.total,
-            free_bytes: disk.space.free,
-            pressure: disk.pressure,
-        };
-        self.disks.iter().map(disk).collect()
-    }
-}
 
 impl Disks {
     /// Measures the disks and saves the records periodically. Never returns.

@@ -16,7 +16,7 @@ use ring_types::{
 use tokio::sync::Notify;
 use uuid::Uuid;
 
-use super::space::Space;
+use super::measurements::Space;
 use super::*;
 
 const TOTAL: u64 = 1000;

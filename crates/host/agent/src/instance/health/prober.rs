@@ -18,7 +18,8 @@ use tokio_util::task::AbortOnDropHandle;
 use super::checks::{Age, Checks};
 use super::history::{History, ProbeResult};
 use super::probe::{NativeResults, ProbeOutcome, ProbeTarget, probe};
-use crate::instance::mailbox::{Mailbox, short_id};
+use crate::instance::mailbox::Mailbox;
+use crate::short_id::short_id;
 
 /// Delay before a prober restarts after an internal error.
 const RESTART_DELAY: Duration = Duration::from_secs(1);

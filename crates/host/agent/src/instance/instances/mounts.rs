@@ -10,7 +10,8 @@ use super::{InstanceEntry, Instances, State};
 use crate::data::freezer::FreezeState;
 use crate::data::uploads::uploads;
 use crate::instance::desired::{Assignment, Desired};
-use crate::instance::mailbox::{Presence, short_id};
+use crate::instance::mailbox::Presence;
+use crate::short_id::short_id;
 
 impl Instances {
     /// The instances that may run and write to a volume. Fails while they are uncertain, or one of them stops.

@@ -9,26 +9,14 @@ use ring_runtime::{Observed, RuntimeError};
 use ring_types::InstanceState;
 use tokio::time::{Instant, sleep_until};
 
-use super::InstanceTask;
-use crate::context::backoff;
+use super::{Clearing, InstanceTask};
+use crate::backoff::backoff;
 use crate::instance::desired::Desired;
-use crate::instance::mailbox::short_id;
 use crate::instance::record::Phase;
 use crate::observation::archive::Copied;
+use crate::short_id::short_id;
 
 const MAX_RETRY_DELAY: Duration = Duration::from_hours(1);
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Clearing {
-    Unplanned,
-    Due {
-        at: Instant,
-        failures: u32,
-    },
-    Done,
-    /// The instance has anonymous volumes, or output that the archive does not take.
-    Refused,
-}
 
 impl InstanceTask {
     /// None until the exit status is committed, because the runtime has its only copy after a loss of the ledger.

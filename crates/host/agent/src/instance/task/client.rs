@@ -6,7 +6,8 @@ use ring_runtime::{Runtime, RuntimeError, RuntimeErrorKind};
 use ring_types::{ExitOutcome, OneOff, Span, StartFailure};
 
 use super::InstanceTask;
-use crate::instance::attachment::{Attachment, ClientRequest};
+use crate::instance::attachment::Attachment;
+use crate::instance::client_request::ClientRequest;
 use crate::instance::record::{Phase, Record};
 use crate::instance::step::Client;
 use crate::session::last_heartbeat::since_boot;

@@ -10,10 +10,11 @@ use super::InstanceTask;
 use crate::context::Context;
 use crate::data::blobs::StoredImages;
 use crate::data::create_folders;
-use crate::data::uploads::{self, Moment};
+use crate::data::uploads::provide::provide;
+use crate::data::uploads::volume::{Moment, update_volumes};
 use crate::instance::desired::{Assignment, Desired};
-use crate::instance::mailbox::short_id;
 use crate::instance::record::Phase;
+use crate::short_id::short_id;
 
 impl InstanceTask {
     pub(super) fn workload(&self, assignment: &Assignment) -> Workload {
@@ -63,7 +64,7 @@ impl InstanceTask {
     pub(super) async fn update_volumes(&mut self) -> Result<(), RuntimeError> {
         if let Desired::Assigned(assignment) = &self.desired {
             let (workload, current, runtime) = (self.workload(assignment), self.current_uploads(assignment), self.runtime()?);
-            match uploads::update_volumes(&self.context, &*runtime, (&workload, &current), Moment::Start).await {
+            match update_volumes(&self.context, &*runtime, (&workload, &current), Moment::Start).await {
                 Err(RuntimeError { kind: RuntimeErrorKind::Start(cause), message, obstacle, .. }) => {
                     (self.run_state.failure, self.run_state.obstacle) = (Some((cause, message)), obstacle);
                 }
@@ -113,7 +114,7 @@ impl InstanceTask {
         }
     }
 
-    /// Removes the instance. If a slot may keep its anonymous volumes, they stay for [`crate::data::storage::clean_up`].
+    /// Removes the instance. If a slot may keep its anonymous volumes, they stay for [`crate::data::storage::cleaner::clean_up`].
     pub(super) async fn remove(&mut self) -> Result<(), RuntimeError> {
         let runtime = self.runtime()?;
         if self.context.stores_data() && !self.is_job() {
@@ -140,8 +141,8 @@ pub(super) async fn prepare(
     let checked = context.rules.check_workload(assigned.clone(), &context.path_resolver).await?;
     context.folders.check(assigned, assignment.slot).await?;
     crate::data::volumes::marks::check_workload(runtime, assigned).await?;
-    let mut workload = uploads::provide(context, runtime, &checked, images).await?;
-    uploads::update_volumes(context, runtime, (&checked, current_uploads), Moment::Preparation).await?;
+    let mut workload = provide(context, runtime, &checked, images).await?;
+    update_volumes(context, runtime, (&checked, current_uploads), Moment::Preparation).await?;
     if let Some(address) = assignment.network_address {
         workload.network = Some(context.attach(workload.instance, address).await?);
     }

@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 
 use super::*;
 use crate::host::path_resolver::PathResolver;
+use crate::instance::instances::Instances;
 use crate::instance::step::cases::{assignment, record};
 use crate::{AgentConfig, AgentTiming, ConnectError, ControlConnector, DiskRules, HostRules, Ledger};
 
@@ -83,7 +84,12 @@ async fn a_stop_does_not_wait_for_a_hung_host_path() {
     stop.spec = Arc::clone(&run.spec);
     let (context, mailbox) = (Arc::new(context(dir.path(), &runtime, resolver)), Arc::new(Mailbox::default()));
     let claimed = record(Phase::Claimed);
-    let mut task = InstanceTask::new((context, Weak::new()), run.instance, (Arc::clone(&mailbox), Arc::default()), Some(claimed));
+    let mut task = InstanceTask::new(
+        (context, Weak::<Instances>::new()),
+        run.instance,
+        (Arc::clone(&mailbox), Arc::default()),
+        Some(claimed),
+    );
     task.desired = Desired::Assigned(run);
     task.run_state.claim = Claim::Granted;
     assert_eq!(task.next(), Step::Prepare);

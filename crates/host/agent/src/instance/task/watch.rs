@@ -8,8 +8,8 @@ use ring_runtime::{Observed, RuntimeError, RuntimeErrorKind};
 use ring_types::{ExitOutcome, Goal, UnknownExit};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::Clearing;
 use super::InstanceTask;
-use super::clearing::Clearing;
 use crate::instance::desired::Desired;
 use crate::instance::health::{ProbeTarget, Prober};
 use crate::instance::mailbox::Presence;

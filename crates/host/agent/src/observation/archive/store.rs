@@ -12,7 +12,7 @@ use ring_types::{InstanceId, Memory, Name, Span, Timestamp};
 use super::Origin;
 use super::deletions::Cause;
 use super::file::{self, Header};
-use crate::instance::mailbox::short_id;
+use crate::short_id::short_id;
 
 const MAX_FILES: u64 = 50_000;
 /// The usual block size of a file system.

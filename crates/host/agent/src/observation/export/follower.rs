@@ -11,13 +11,14 @@ use ring_runtime::{LogLine, LogRequest, Runtime, RuntimeError, RuntimeErrorKind}
 use ring_types::InstanceId;
 use ring_types::output::{OutputBatch, OutputKind, OutputRecord, OutputSource};
 use tokio::sync::SemaphorePermit;
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::cursor::{Cursor, Joiner};
 use super::{Export, Signals};
-use crate::context::backoff;
-use crate::instance::mailbox::short_id;
+use crate::backoff::backoff;
+use crate::short_id::short_id;
 
 /// A batch with this many bytes gets no further record.
 const BATCH_BYTES: usize = 128 << 10;
@@ -37,7 +38,7 @@ enum End {
     Failed(RuntimeError),
 }
 
-pub(super) struct Follower {
+struct Follower {
     export: Arc<Export>,
     source: Arc<OutputSource>,
     runtime: Option<Arc<dyn Runtime>>,
@@ -48,9 +49,30 @@ pub(super) struct Follower {
     failures: u32,
 }
 
+impl Export {
+    pub(super) async fn run_followers(self: &Arc<Self>) -> String {
+        let mut tasks = JoinSet::new();
+        loop {
+            let new = std::mem::take(&mut self.followers().new);
+            for follower in new.into_iter().filter_map(|instance| Follower::new(self, instance)) {
+                tasks.spawn(follower.run());
+            }
+            tokio::select! {
+                () = self.has_new.notified() => {}
+                Some(ended) = tasks.join_next() => {
+                    // The agent then restarts, and continues from the saved cursors.
+                    if let Some(panic) = ended.err().and_then(|error| error.try_into_panic().ok()) {
+                        std::panic::resume_unwind(panic);
+                    }
+                }
+            }
+        }
+    }
+}
+
 impl Follower {
     /// None if the export of the instance has finished meanwhile.
-    pub(super) fn new(export: &Arc<Export>, instance: InstanceId) -> Option<Self> {
+    fn new(export: &Arc<Export>, instance: InstanceId) -> Option<Self> {
         let progress = export.cursors.lock().instances.get(&instance).cloned()?;
         let signals = export.followers().signals.get(&instance).cloned()?;
         let origin = progress.origin;
@@ -65,7 +87,7 @@ impl Follower {
         })
     }
 
-    pub(super) async fn run(mut self) {
+    async fn run(mut self) {
         let finished = self.signals.finished.clone();
         finished.run_until_cancelled(self.export_all()).await;
         self.export.finish(self.source.instance);

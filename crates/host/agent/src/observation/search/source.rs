@@ -13,7 +13,8 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::scanner::{Filter, LINE_OVERHEAD, Scanner};
-use crate::observation::archive::{Archive, BLOCK_BYTES, Entry, Reader, blocking};
+use crate::blocking::blocking;
+use crate::observation::archive::{Archive, BLOCK_BYTES, Entry, Reader};
 
 /// Longest wait for one batch of lines of a runtime.
 const RUNTIME_TIMEOUT: Duration = Duration::from_secs(15);

@@ -1,6 +1,7 @@
 //! Keeps a shell from reporting an incomplete dump as a success.
 
-use super::CONFIRMATION;
+/// With this last line of its error output, a command vouches for its dump.
+pub(super) const CONFIRMATION: &str = "dump complete";
 
 /// An engine closes the output soon after the shell has ended, although a background process still writes.
 const FINAL_WAIT: &str = "trap wait EXIT; ";
