@@ -7,6 +7,7 @@ use crate::architecture::sources::crates;
 /// Each crate, and the project crates that it may depend on. All other dependencies are forbidden.
 const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("types", &[]),
+    ("support", &[]),
     ("state", &["types"]),
     ("planner", &["state", "types"]),
     ("proto", &["state", "types"]),
@@ -92,6 +93,9 @@ const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
 ];
 
+/// All other crates may also use `support`.
+const PURE: [&str; 5] = ["types", "state", "planner", "proto", "api"];
+
 /// Each large library, and the crates that may depend on it.
 const LIBRARY_OWNERS: &[(&str, &[&str])] = &[
     ("openraft", &["store"]),
@@ -149,7 +153,8 @@ fn crates_have_only_allowed_dependencies() {
         let (_, allowed) =
             PROJECT_DEPENDENCIES.iter().find(|(n, _)| n == name).unwrap_or_else(|| panic!("add crate {name} to edges.rs"));
         let ours: BTreeSet<_> = dependencies(name).iter().filter_map(|d| d.strip_prefix("ring-").map(str::to_owned)).collect();
-        let allowed: BTreeSet<_> = allowed.iter().map(|&n| n.to_owned()).collect();
+        let shared = ["support"].iter().filter(|_| !PURE.contains(&name.as_str()));
+        let allowed: BTreeSet<_> = allowed.iter().chain(shared).map(|&n| n.to_owned()).collect();
         let surplus: Vec<_> = ours.difference(&allowed).collect();
         assert!(surplus.is_empty(), "{name} must not depend on {surplus:?}: see docs/architecture.md");
     }

@@ -96,8 +96,7 @@ impl KnownNode {
             return Ok(());
         }
         let text = toml::to_string(&now).map_err(io::Error::other)?;
-        write_private(&Self::file(paths), &format!("# ring does not create a new cluster in this data directory.\n{text}"))?;
-        std::fs::File::open(paths.nodes_dir())?.sync_all()
+        write_private(&Self::file(paths), &format!("# ring does not create a new cluster in this data directory.\n{text}"))
     }
 
     /// Whether a user has deleted the data directory of a cluster that no other host can reach. A missing disk leaves an empty

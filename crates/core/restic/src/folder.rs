@@ -1,13 +1,14 @@
 //! Objects as files below a folder.
 
 use std::fs::{self, DirBuilder, DirEntry, File};
-use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
+use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 use std::ops::Range;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ring_support::files::{NewFile, sync_dir};
 
 use crate::control::Progress;
 use crate::error::{Context, Result};
@@ -63,14 +64,14 @@ impl Storage for Folder {
             }
             replace(path, &data)?;
             // Another writer can have created a parent without syncing it yet.
-            folders.iter().skip(1).try_for_each(|folder| File::open(folder)?.sync_all())
+            folders.iter().skip(1).try_for_each(|folder| sync_dir(folder))
         })
     }
 
     fn delete(&self, key: &str) -> Result<()> {
         self.run("delete", key, |path| match (found(fs::remove_file(path))?, path.parent()) {
             // A snapshot that returns after a power failure would refer to pruned data.
-            (Some(()), Some(folder)) => File::open(folder)?.sync_all(),
+            (Some(()), Some(folder)) => sync_dir(folder),
             _ => Ok(()),
         })
     }
@@ -103,11 +104,7 @@ impl Storage for Folder {
 
 /// Writes a file completely or not at all, and syncs it and its folder.
 pub(crate) fn replace(path: &Path, data: &[u8]) -> io::Result<()> {
-    let temporary = path.with_file_name(format!(".tmp-{:x}", rand::random::<u64>()));
-    let mut file = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
-    let written = file.write_all(data).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&temporary, path));
-    written.inspect_err(|_| drop(fs::remove_file(&temporary)))?;
-    File::open(path.parent().unwrap_or(path))?.sync_all()
+    NewFile::unique(path)?.fill(data)?.commit().map(drop)
 }
 
 fn entries(path: &Path) -> io::Result<Vec<DirEntry>> {

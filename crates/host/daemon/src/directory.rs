@@ -51,11 +51,6 @@ impl Directory {
         File::options().append(true).create(true).mode(0o600).open(self.path(name))
     }
 
-    /// Writes the entries to the disk.
-    pub fn sync(&self) -> io::Result<()> {
-        self.0.sync_all()
-    }
-
     /// Moves the content of a full log to a second file. Errors are ignored, because their messages would extend the log.
     pub fn trim(&self, name: &str) {
         if fs::metadata(self.path(name)).is_ok_and(|log| log.len() > MAX_LOG_BYTES) {

@@ -1,10 +1,11 @@
 //! The private directory of the network process.
 
 use std::fs::{self, File, TryLockError};
-use std::io::{self, Write};
+use std::io::{self};
 use std::ops::Deref;
 use std::path::Path;
 
+use ring_support::files::{self, NewFile};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -63,17 +64,8 @@ impl Directory {
 
     /// Replaces a file, and returns whether this succeeded. A full disk must not stop the network.
     pub(crate) fn store(&self, name: &str, value: &impl Serialize) -> bool {
-        let stored = serde_json::to_vec(value).map_err(io::Error::from).and_then(|bytes| self.replace(name, &bytes));
-        stored.inspect_err(|error| tracing::warn!("cannot write {name}: {error}")).is_ok()
-    }
-
-    fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<File> {
-        let temporary = format!("{name}.new");
-        self.delete(&temporary)?;
-        let mut file = self.append(&temporary)?;
-        file.write_all(bytes)?;
-        fs::rename(self.path(&temporary), self.path(name))?;
-        Ok(file)
+        let store = || NewFile::create(&self.path(name))?.fill(&serde_json::to_vec(value)?)?.commit_volatile();
+        store().inspect_err(|error| tracing::warn!("cannot write {name}: {error}")).is_ok()
     }
 
     /// Reads the private key. A missing or damaged key is replaced.
@@ -84,8 +76,7 @@ impl Directory {
             _ => {}
         }
         let key = ring_tunnel::generate_key();
-        self.replace(KEY, &key)?.sync_all()?;
-        self.sync()?;
+        files::replace(&self.path(KEY), &key)?;
         Ok(key)
     }
 

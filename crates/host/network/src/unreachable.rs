@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use ring_support::files::NewFile;
 use ring_types::network::Ipv4Net;
 
 pub(crate) struct UnreachableFile {
@@ -30,10 +31,7 @@ impl UnreachableFile {
             fs::create_dir(&self.dir)?;
         }
         fs::set_permissions(&self.dir, Permissions::from_mode(0o755))?;
-        let temporary = self.dir.join("unreachable.new");
-        fs::write(&temporary, serde_json::to_vec(blocks)?)?;
-        fs::set_permissions(&temporary, Permissions::from_mode(0o644))?;
-        fs::rename(temporary, self.dir.join("unreachable"))
+        NewFile::create(&self.dir.join("unreachable"))?.fill(&serde_json::to_vec(blocks)?)?.with_mode(0o644)?.commit_volatile()
     }
 }
 

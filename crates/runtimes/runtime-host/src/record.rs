@@ -1,11 +1,10 @@
 //! Reads and atomically writes record files.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::fs::{self};
+use std::io::{self, ErrorKind};
+use std::path::Path;
 
+use ring_support::files::NewFile;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -26,9 +25,7 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
 /// # Errors
 /// File system errors. The message contains the path.
 pub fn write(path: &Path, record: &impl Serialize) -> io::Result<()> {
-    let staged = stage(path, record, File::sync_all)?;
-    let done = fs::rename(&staged, path).and_then(|()| sync_parent(path));
-    done.map_err(|error| discard(&staged, path, &error))
+    stage(path, record).and_then(NewFile::commit).map(drop).map_err(|error| with_path(path, &error))
 }
 
 /// Writes or replaces a record that a power cut may lose or damage. Only [`read_volatile`] may read it.
@@ -36,8 +33,7 @@ pub fn write(path: &Path, record: &impl Serialize) -> io::Result<()> {
 /// # Errors
 /// File system errors. The message contains the path.
 pub fn write_volatile(path: &Path, record: &impl Serialize) -> io::Result<()> {
-    let staged = stage(path, record, |_| Ok(()))?;
-    fs::rename(&staged, path).map_err(|error| discard(&staged, path, &error))
+    stage(path, record).and_then(NewFile::commit_volatile).map_err(|error| with_path(path, &error))
 }
 
 /// Like [`read`], but a damaged record counts as missing.
@@ -56,48 +52,15 @@ pub fn read_volatile<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> 
 /// # Errors
 /// File system errors. The message contains the path.
 pub fn write_new(path: &Path, record: &impl Serialize) -> io::Result<bool> {
-    let staged = stage(path, record, File::sync_all)?;
-    let linked = fs::hard_link(&staged, path);
-    let _ = fs::remove_file(&staged);
-    match linked {
-        Ok(()) => sync_parent(path).map(|()| true).map_err(|error| with_path(path, &error)),
+    match stage(path, record).and_then(NewFile::commit_new) {
+        Ok(()) => Ok(true),
         Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(false),
         Err(error) => Err(with_path(path, &error)),
     }
 }
 
-/// Makes the entries of a directory durable.
-///
-/// # Errors
-/// File system errors.
-pub fn sync_dir(path: &Path) -> io::Result<()> {
-    File::open(path)?.sync_all()
-}
-
-/// Writes the content to a file with a unique temporary name.
-fn stage(path: &Path, record: &impl Serialize, sync: fn(&File) -> io::Result<()>) -> io::Result<PathBuf> {
-    static NEXT: AtomicU64 = AtomicU64::new(0);
-    let mut name = path.as_os_str().to_owned();
-    name.push(format!(".{}-{}.tmp", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed)));
-    let staged = PathBuf::from(name);
-    let bytes = serde_json::to_vec(record)?;
-    let written = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&staged)
-        .and_then(|mut file| file.write_all(&bytes).and_then(|()| sync(&file)));
-    written.map(|()| staged.clone()).map_err(|error| discard(&staged, path, &error))
-}
-
-fn sync_parent(path: &Path) -> io::Result<()> {
-    path.parent().map_or(Ok(()), sync_dir)
-}
-
-fn discard(staged: &Path, path: &Path, error: &io::Error) -> io::Error {
-    let _ = fs::remove_file(staged);
-    with_path(path, error)
+fn stage(path: &Path, record: &impl Serialize) -> io::Result<NewFile> {
+    NewFile::unique(path)?.fill(&serde_json::to_vec(record)?)
 }
 
 fn with_path(path: &Path, error: &io::Error) -> io::Error {

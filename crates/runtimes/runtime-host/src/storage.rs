@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use ring_runtime::{RuntimeError, Workload};
 use ring_types::{InstanceId, MountSpec, Permission, Specification, VolumeDriver, VolumeKind};
 
-use crate::record::sync_dir;
+use ring_support::files::sync_dir;
 
 /// Directory of the storage. It is on the file system of the instances, so that a move is a rename.
 const DIR: &str = ".volumes";

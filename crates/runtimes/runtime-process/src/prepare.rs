@@ -7,6 +7,7 @@ use std::path::Path;
 
 use ring_runtime::priority::Priority;
 use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload, file_mode};
+use ring_support::files::sync_parent;
 use ring_types::StartFailure;
 use rustix::process::Signal;
 
@@ -75,7 +76,7 @@ pub(crate) fn make(dir: &InstanceDir, record: &Record, link_volumes: impl FnOnce
     link_volumes()?;
     make_volumes(record)?;
     record::write(&dir.record(), record)?;
-    dir.path().parent().map_or(Ok(()), record::sync_dir)
+    sync_parent(dir.path())
 }
 
 /// Creates a directory with this mode, regardless of the umask. An existing directory stays unchanged.

@@ -6,6 +6,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
+use ring_support::files::sync_dir;
 use ring_types::{Name, VolumeId};
 
 use crate::Workload;
@@ -52,12 +53,8 @@ pub fn volume_dirs(volumes: &Path) -> io::Result<Vec<PathBuf>> {
 
 /// Makes a new directory and its new parents survive a loss of power.
 pub fn sync_with_parents(dir: &Path) -> io::Result<()> {
-    fs::File::open(dir)?.sync_all()?;
     // All runtimes create at most two parents, and the third one contains their name.
-    for parent in dir.ancestors().skip(1).take(3).filter(|parent| !parent.as_os_str().is_empty()) {
-        fs::File::open(parent)?.sync_all()?;
-    }
-    Ok(())
+    dir.ancestors().take(4).filter(|folder| !folder.as_os_str().is_empty()).try_for_each(sync_dir)
 }
 
 fn dir_error(verb: &str, dir: &Path, error: io::Error) -> io::Error {

@@ -39,7 +39,6 @@ mod nested_volumes;
 pub(crate) mod network;
 pub(crate) mod node;
 mod node_info;
-mod partial_file;
 mod past;
 mod plan;
 mod poll;

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
+use ring_support::files::NewFile;
 use sha2::{Digest, Sha256};
 
-use super::partial_file::PartialFile;
 use crate::error::CliError;
 use crate::node::{SnapshotInspect, SnapshotList, SnapshotRestore};
 use crate::output::{DownloadProgress, Reply};
@@ -65,10 +65,10 @@ pub(super) async fn to_file(client: &Client, path: &Path) -> Result<Reply, CliEr
         let path = path.to_owned();
         move |error: io::Error| CliError::Usage(format!("cannot {action} {}: {error}", path.display()))
     };
-    let part = PartialFile::create(path).map_err(failed("write"))?;
-    let mut file = &part.file;
+    let part = NewFile::unique(path).map_err(failed("write"))?;
+    let mut file = part.file();
     let sum = download_to(client, &mut file, failed("write")).await?;
-    part.persist(path).map_err(failed("write"))?;
+    part.commit().map_err(failed("write"))?;
     Ok(Reply::default().note(saved_message(&format!("to {}", path.display()), &sum)))
 }
 

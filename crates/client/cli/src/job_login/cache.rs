@@ -2,11 +2,12 @@
 //! encrypts it. Errors are ignored, because the next command then repeats the exchange.
 
 use std::fs::OpenOptions;
-use std::io::{Read as _, Write as _};
+use std::io::Read as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 
 use aws_lc_rs::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use ring_support::files::NewFile;
 use ring_types::Timestamp;
 use rustix::fs::OFlags;
 use serde::{Deserialize, Serialize};
@@ -59,10 +60,9 @@ impl Cache {
         if let Ok(mut sealed) = serde_json::to_vec(cached)
             && let Some(cipher) = self.cipher()
             && cipher.seal_in_place_append_tag(Nonce::from(&nonce), Aad::empty(), &mut sealed).is_ok()
-            && let Ok(mut file) = tempfile::NamedTempFile::new_in(&self.folder)
-            && file.write_all(&[&nonce[..], &sealed].concat()).is_ok()
         {
-            let _ = file.persist(self.folder.join(&self.name));
+            let new = NewFile::unique(&self.folder.join(&self.name));
+            let _ = new.and_then(|new| new.fill(&nonce)?.fill(&sealed)?.commit_volatile());
         }
     }
 }

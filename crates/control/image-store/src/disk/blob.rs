@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use ring_support::files::sync_parent;
 use sha2::{Digest as _, Sha256};
 
 use super::file::{PartFile, Stamp, is_damage};
@@ -131,8 +132,4 @@ pub(super) fn create_folder(path: &Path) -> io::Result<()> {
     path.parent().map_or(Ok(()), create_folder)?;
     DirBuilder::new().recursive(true).mode(0o700).create(path)?;
     sync_parent(path)
-}
-
-fn sync_parent(path: &Path) -> io::Result<()> {
-    path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
 }

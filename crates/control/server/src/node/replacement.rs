@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use ring_agent::{Ledger, LedgerError};
 use ring_ca::pki::{HostFiles, PkiError};
+use ring_support::files::sync_dir;
 use ring_types::NodeId;
 
 use super::host::store_dir;
@@ -58,7 +59,7 @@ impl Replacement {
             HostFiles::new(root).write_secret_key(&key)?;
         }
         let identity = staged.data_dir().join("identity");
-        let moved = fs::rename(&identity, root.join("identity")).and_then(|()| File::open(root)?.sync_all());
+        let moved = fs::rename(&identity, root.join("identity")).and_then(|()| sync_dir(root));
         moved.map_err(|source| failed("move", &identity, source))?;
         fs::remove_dir_all(staged.data_dir()).map_err(|source| failed("remove", staged.data_dir(), source))
     }

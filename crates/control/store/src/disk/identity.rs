@@ -1,11 +1,12 @@
 //! The data directory of a member: its owner, its lock and its subdirectories.
 
 use std::fs::{self, File, TryLockError};
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use ring_support::files;
 use ring_types::{ClusterId, MemberId};
 
 use crate::disk::sync_marker;
@@ -140,13 +141,8 @@ impl DataDir {
 
     fn write(&self, name: &str, cluster: ClusterId, member: MemberId) -> Result<(), StoreError> {
         let text = format!("format = {FORMAT}\ncluster = {cluster}\nmember = {member}\n");
-        let (temporary, path) = (self.root.join(format!("{name}.tmp")), self.root.join(name));
-        let written = File::create(&temporary).and_then(|mut file| {
-            file.write_all(text.as_bytes())?;
-            file.sync_all()
-        });
-        written.and_then(|()| fs::rename(&temporary, &path)).map_err(|e| storage_error("write", &path, &e))?;
-        sync_dir(&self.root)
+        let path = self.root.join(name);
+        files::replace(&path, text.as_bytes()).map_err(|e| storage_error("write", &path, &e))
     }
 }
 
@@ -176,7 +172,7 @@ fn parse(text: &str) -> Option<Identity> {
 
 /// Syncs a directory, so that new and renamed files survive a power failure.
 pub(crate) fn sync_dir(path: &Path) -> Result<(), StoreError> {
-    File::open(path).and_then(|dir| dir.sync_all()).map_err(|e| storage_error("sync", path, &e))
+    files::sync_dir(path).map_err(|e| storage_error("sync", path, &e))
 }
 
 pub(crate) fn storage_error(action: &'static str, path: &Path, cause: &io::Error) -> StoreError {

@@ -2,12 +2,13 @@
 //! Only the owner can read the files, and each file is replaced atomically.
 
 use std::collections::BTreeMap;
-use std::fs::{DirBuilder, File, OpenOptions};
-use std::io::{ErrorKind, Write};
+use std::fs::DirBuilder;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
+use ring_support::files::replace;
 use ring_types::{ClusterId, ClusterIncarnation, MemberId, NodeId, RequestId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -249,15 +250,6 @@ fn remove(path: &Path) -> Result<(), PkiError> {
 /// Replaces a file atomically: after a crash it has either the old or the new content.
 fn write(path: &Path, content: &[u8]) -> Result<(), PkiError> {
     replace(path, content).map_err(|source| PkiError::File { action: "write", path: path.to_owned(), source })
-}
-
-fn replace(path: &Path, content: &[u8]) -> std::io::Result<()> {
-    let temporary = path.with_extension("new");
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
-    file.write_all(content)?;
-    file.sync_all()?;
-    std::fs::rename(&temporary, path)?;
-    path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
 }
 
 #[cfg(test)]

@@ -1,10 +1,11 @@
 //! A value in memory with a copy in a JSON file of the agent.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs::{self};
+use std::io::{self};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use ring_support::files;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -49,10 +50,5 @@ impl<T: Clone + Default + PartialEq + Serialize + DeserializeOwned + Send + 'sta
 }
 
 pub(crate) fn replace(path: &Path, value: &impl Serialize) -> io::Result<()> {
-    let new = path.with_extension("new");
-    let mut file = File::create(&new)?;
-    file.write_all(&serde_json::to_vec(value)?)?;
-    file.sync_all()?;
-    fs::rename(new, path)?;
-    path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
+    files::replace(path, &serde_json::to_vec(value)?)
 }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use rand::seq::SliceRandom as _;
+use ring_support::files;
 
 #[derive(Debug)]
 pub(crate) struct Addresses {
@@ -59,9 +60,7 @@ impl Addresses {
     }
 
     fn save(&self) -> io::Result<()> {
-        let new = self.path.with_extension("new");
-        fs::write(&new, serde_json::to_vec(&self.discovered)?)?;
-        fs::rename(new, &self.path)
+        files::replace(&self.path, &serde_json::to_vec(&self.discovered)?)
     }
 }
 

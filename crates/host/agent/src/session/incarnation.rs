@@ -1,10 +1,11 @@
 //! The cluster incarnation that this agent follows. It never follows an older one. Control nodes that a restore or recovery of
 //! the cluster left behind therefore cannot control this node.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs::{self};
+use std::io::{self};
 use std::path::{Path, PathBuf};
 
+use ring_support::files;
 use ring_types::ClusterIncarnation;
 
 /// The newest known cluster incarnation, stored on disk.
@@ -34,11 +35,7 @@ impl KnownIncarnation {
     }
 
     fn save(&self) -> io::Result<()> {
-        let new = self.path.with_extension("new");
-        let mut file = File::create(&new)?;
-        writeln!(file, "{}", self.known)?;
-        file.sync_all()?;
-        fs::rename(new, &self.path)
+        files::replace(&self.path, format!("{}\n", self.known).as_bytes())
     }
 }
 

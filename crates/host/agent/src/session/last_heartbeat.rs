@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use ring_support::files::NewFile;
 use ring_types::Span;
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
@@ -76,9 +77,7 @@ impl LastHeartbeat {
         }
         let answered_ms = u64::try_from(answered.as_millis()).unwrap_or(u64::MAX);
         let bytes = serde_json::to_vec(&SavedHeartbeat { host_boot: self.host_boot.clone(), heard_ms: answered_ms })?;
-        let new = self.path.with_extension("new");
-        fs::write(&new, bytes)?;
-        fs::rename(&new, &self.path)?;
+        NewFile::create(&self.path)?.fill(&bytes)?.commit_volatile()?;
         self.lock().saved = Some(answered);
         Ok(())
     }

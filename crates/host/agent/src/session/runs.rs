@@ -1,11 +1,12 @@
 //! The runs of the agent in this data directory. The cluster knows the last registered run, and concludes from this list whether
 //! the ledger is current or comes from an older copy.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs::{self};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use ring_state::{AgentRun, HostFingerprint, limits};
+use ring_support::files;
 use ring_types::RequestId;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -78,12 +79,7 @@ impl Runs {
     }
 
     fn write(&self) -> io::Result<()> {
-        let new = self.path.with_extension("new");
-        let mut file = File::create(&new)?;
-        file.write_all(&serde_json::to_vec(&self.content)?)?;
-        file.sync_all()?;
-        // The directory needs no sync. If a power failure restores the old file, the cluster only distrusts the ledger.
-        fs::rename(new, &self.path)
+        files::replace(&self.path, &serde_json::to_vec(&self.content)?)
     }
 }
 

@@ -7,6 +7,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use ring_support::files::NewFile;
 use serde::{Deserialize, Serialize};
 
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
@@ -77,9 +78,8 @@ impl RecordFile {
     }
 
     pub(super) fn write(&self, record: &Record) -> io::Result<()> {
-        let staged = self.path.with_extension("new");
-        let written = fs::write(&staged, serde_json::to_vec(record)?);
-        written.and_then(|()| fs::rename(&staged, &self.path)).map_err(|error| self.with_path(&error))
+        let write = || NewFile::create(&self.path)?.fill(&serde_json::to_vec(record)?)?.with_mode(0o644)?.commit_volatile();
+        write().map_err(|error| self.with_path(&error))
     }
 
     pub(super) fn delete(&self) -> io::Result<()> {

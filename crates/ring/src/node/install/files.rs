@@ -1,12 +1,13 @@
 //! Installs this program and its units, and keeps the files that they replace.
 
-use std::fs::{self, File, Permissions};
-use std::io::{self, Write as _};
+use std::fs::{self, File};
+use std::io::{self};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 use ring_cli::output::print_note;
+use ring_support::files::NewFile;
 use sha2::{Digest as _, Sha256};
 
 macro_rules! unit_file {
@@ -161,14 +162,8 @@ impl Installation {
 
 /// A power cut leaves the old or the new file. A running program keeps its old one.
 fn replace(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
-    let dir = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
-    fs::create_dir_all(dir)?;
-    let mut file = tempfile::Builder::new().prefix(".ring-").tempfile_in(dir)?;
-    file.write_all(content)?;
-    file.as_file().set_permissions(Permissions::from_mode(mode))?;
-    file.as_file().sync_all()?;
-    file.persist(path)?;
-    File::open(dir)?.sync_all()
+    path.parent().map_or(Ok(()), fs::create_dir_all)?;
+    NewFile::unique(path)?.fill(content)?.with_mode(mode)?.commit().map(drop)
 }
 
 #[cfg(test)]

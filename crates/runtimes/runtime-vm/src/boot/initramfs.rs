@@ -4,9 +4,9 @@
 
 use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use ring_support::files::NewFile;
 use sha2::{Digest, Sha256};
 
 /// The init, a static program.
@@ -31,13 +31,8 @@ pub(super) fn initramfs(dir: &Path, modules: &[PathBuf]) -> io::Result<PathBuf> 
         return Ok(path);
     }
     fs::create_dir_all(dir)?;
-    let mut file = tempfile::Builder::new().prefix(".init").tempfile_in(dir)?;
-    file.write_all(&archive)?;
-    file.as_file().set_permissions(fs::Permissions::from_mode(0o644))?;
-    file.as_file().sync_all()?;
     // If another process created the file first, it has the same content.
-    file.persist(&path)?;
-    fs::File::open(dir)?.sync_all()?;
+    NewFile::unique(&path)?.fill(&archive)?.with_mode(0o644)?.commit()?;
     Ok(path)
 }
 
@@ -116,6 +111,7 @@ impl Archive {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
     use std::process::{Command, Stdio};
 
     use super::*;

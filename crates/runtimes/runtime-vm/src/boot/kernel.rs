@@ -6,11 +6,11 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use ring_support::files::sync_dir;
 use sha2::{Digest, Sha256};
 
 use super::{modules, read_uncompressed};
 use crate::config::VmConfig;
-use crate::instance::record::sync_dir;
 
 pub(super) const DIR_PREFIX: &str = "kernel-";
 /// The name of an installed kernel is this prefix and its version.

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, SystemTime};
 
+use ring_support::files::{NewFile, sync_dir};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
@@ -115,11 +116,7 @@ impl Cache {
     }
 
     fn replace(&self, path: &Path, content: &impl Serialize) -> io::Result<()> {
-        let mut file = tempfile::NamedTempFile::new_in(self.temp_dir())?;
-        file.write_all(&serde_json::to_vec(content)?)?;
-        file.as_file().sync_all()?;
-        file.persist(path)?;
-        Ok(())
+        NewFile::unique_in(&self.temp_dir(), path)?.fill(&serde_json::to_vec(content)?)?.commit().map(drop)
     }
 
     /// Locks an image, so that only one task creates its file system.
@@ -156,12 +153,12 @@ impl Cache {
         let mut about = File::create_new(dir.join(CONFIG))?;
         about.write_all(&serde_json::to_vec(root)?)?;
         about.sync_all()?;
-        File::open(&dir)?.sync_all()?;
+        sync_dir(&dir)?;
         let place = self.image_dir(image);
         // An incomplete image would block the rename.
         let _ = fs::remove_dir_all(&place);
         fs::rename(&dir, &place)?;
-        File::open(self.images())?.sync_all()
+        sync_dir(&self.images())
     }
 
     /// Deletes unused images that were not requested for this time, and names without an image. Returns the number of deleted

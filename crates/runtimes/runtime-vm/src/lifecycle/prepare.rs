@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ring_runtime::{Prepared, RuntimeError, RuntimeErrorKind, Workload, remove_all};
+use ring_support::files::sync_parent;
 use ring_types::{Memory, StartFailure, VolumeKind};
 
 use super::resources::VmResources;
@@ -125,7 +126,7 @@ fn create_files(dir: &InstanceDir, record: &InstanceRecord, link_volumes: impl F
     }
     link_volumes()?;
     record::write(&dir.record(), record)?;
-    dir.path().parent().map_or(Ok(()), record::sync_dir)
+    sync_parent(dir.path())
 }
 
 /// Converts the error, so that the user sees why the instance does not start.

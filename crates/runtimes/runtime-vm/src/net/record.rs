@@ -7,12 +7,13 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, DirBuilder, OpenOptions};
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::fs::{self, DirBuilder};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use ipnet::Ipv4Net;
+use ring_support::files::NewFile;
 use ring_types::{InstanceId, Port};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -102,10 +103,8 @@ impl RecordFiles {
                 _ => Ok(()),
             };
         };
-        let staged = self.0.join(format!("{name}.new"));
-        let written = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&staged);
-        let written = written.and_then(|mut file| file.write_all(&serde_json::to_vec(content)?));
-        written.and_then(|()| fs::rename(&staged, &path)).map_err(|error| with_path(&path, &error))
+        let write = || NewFile::create(&path)?.fill(&serde_json::to_vec(content)?)?.commit_volatile();
+        write().map_err(|error| with_path(&path, &error))
     }
 }
 

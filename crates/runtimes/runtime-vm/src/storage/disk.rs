@@ -1,11 +1,11 @@
 //! Copies disk images, because a VMM locks the image to which it writes.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
+use ring_support::files::NewFile;
 use ring_types::StartFailure;
 use rustix::fs::{SeekFrom, ioctl_ficlone, seek};
 
@@ -35,14 +35,12 @@ pub(crate) fn check(image: &Path) -> Result<(), RuntimeError> {
 /// Copies an image and keeps its holes. File systems with shared blocks need no space for the copy. The copy gets its final name
 /// when it is complete.
 pub(crate) fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    let half = to.with_extension("half");
-    let source = File::open(from)?;
-    let copy = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&half)?;
-    if ioctl_ficlone(&copy, &source).is_err() {
-        copy.set_len(source.metadata()?.len())?;
-        copy_data(&source, &copy)?;
+    let (source, copy) = (File::open(from)?, NewFile::create(to)?);
+    if ioctl_ficlone(copy.file(), &source).is_err() {
+        copy.file().set_len(source.metadata()?.len())?;
+        copy_data(&source, copy.file())?;
     }
-    std::fs::rename(&half, to)
+    copy.commit_volatile()
 }
 
 fn copy_data(mut from: &File, mut to: &File) -> io::Result<()> {

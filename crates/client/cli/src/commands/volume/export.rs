@@ -13,11 +13,11 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use ring_api::client::{Client, ClientError, ExecSession};
 use ring_api::exec::{Control, Frame, WINDOW};
+use ring_support::files::NewFile;
 use ring_types::VolumeNote;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use crate::amounts::{counted, format_size};
-use crate::commands::partial_file::PartialFile;
 use crate::commands::resource::Purpose;
 use crate::commands::volume_name::VolumeArg;
 use crate::error::{CliError, Exit};
@@ -58,8 +58,8 @@ pub(super) async fn run(client: &Client, args: Export) -> Result<Reply, CliError
             return Err(CliError::wait_ended(Exit::Interrupted, format!("the export of volume {name} was interrupted"), AGAIN));
         }
     };
-    if let Some((file, target)) = partial {
-        file.persist(&target).map_err(failed)?;
+    if let Some(file) = partial {
+        file.commit().map_err(failed)?;
     }
     let warning = (changed > 0).then(|| {
         format!(
@@ -71,8 +71,8 @@ pub(super) async fn run(client: &Client, args: Export) -> Result<Reply, CliError
     Ok(Reply::default().note(format!("volume {name} exported to {} ({})", place.display(), format_size(bytes))).warn(warning))
 }
 
-/// Returns the output, and for a regular file also its partial file and final path.
-fn open(path: &Path) -> io::Result<(File, Option<(PartialFile, PathBuf)>)> {
+/// Returns the output, and for a regular file also its partial file.
+fn open(path: &Path) -> io::Result<(File, Option<NewFile>)> {
     if path.as_os_str() == "-" {
         return Ok((io::stdout().as_fd().try_clone_to_owned()?.into(), None));
     }
@@ -81,8 +81,8 @@ fn open(path: &Path) -> io::Result<(File, Option<(PartialFile, PathBuf)>)> {
         return Ok((File::options().write(true).open(path)?, None));
     }
     let target = path.canonicalize().unwrap_or_else(|_| path.to_owned());
-    let partial = PartialFile::create(&target)?;
-    Ok((partial.file.try_clone()?, Some((partial, target))))
+    let partial = NewFile::unique(&target)?;
+    Ok((partial.file().try_clone()?, Some(partial)))
 }
 
 #[derive(Default)]

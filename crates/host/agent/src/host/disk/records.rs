@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use ring_runtime::StoredImage;
+use ring_support::files;
 use ring_types::{RuntimeKind, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -138,12 +139,7 @@ impl RecordFile {
         if records == *saved {
             return Ok(());
         }
-        let new = self.path.with_extension("new");
-        let mut file = File::create(&new)?;
-        file.write_all(&serde_json::to_vec(&records)?)?;
-        file.sync_all()?;
-        fs::rename(&new, &self.path)?;
-        self.path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())?;
+        files::replace(&self.path, &serde_json::to_vec(&records)?)?;
         *saved = records;
         Ok(())
     }

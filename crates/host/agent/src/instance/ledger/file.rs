@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _};
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use ring_support::files::NewFile;
 use ring_types::{InstanceId, NodeId};
 
 use super::LedgerError;
@@ -168,19 +169,12 @@ fn merge(records: &mut BTreeMap<InstanceId, Record>, batch: Batch) {
 
 /// Writes the records to a new file and then replaces the old one, which stays intact until then.
 fn write_new_file(dir: &Path, node: NodeId, records: &BTreeMap<InstanceId, Record>) -> Result<(File, u64), LedgerError> {
-    let (path, new) = (path_in(dir), dir.join("ledger.new"));
+    let path = path_in(dir);
     let batch: Batch = records.iter().map(|(instance, record)| (*instance, Some(record.clone()))).collect();
     let write = || -> io::Result<(File, u64)> {
         let mut bytes = frame::encode(&Header { format: FORMAT, node })?;
         bytes.extend(frame::encode(&batch)?);
-        let mut file = options().create(true).truncate(true).open(&new)?;
-        file.write_all(&bytes)?;
-        // The content must be on disk before the rename, or a power failure could leave an empty ledger.
-        file.sync_all()?;
-        fs::rename(&new, &path)?;
-        // The rename is durable only after the fsync of its directory.
-        File::open(dir)?.sync_all()?;
-        Ok((file, bytes.len() as u64))
+        Ok((NewFile::create(&path)?.fill(&bytes)?.commit()?, bytes.len() as u64))
     };
     write().map_err(|cause| io_error("write", &path, cause))
 }

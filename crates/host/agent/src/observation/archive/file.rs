@@ -3,13 +3,14 @@
 //! A frame has its length and its CRC-32 before its content. A block is compressed with zstd. Each of its lines has a time, flags
 //! and a length before its bytes. Numbers are little-endian.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{DirBuilder, File};
 use std::io::{self, BufWriter, Read as _, Write};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use bytes::{Buf as _, Bytes};
 use ring_runtime::{LogLine, LogSource};
+use ring_support::files::NewFile;
 use ring_types::{InstanceId, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -79,16 +80,15 @@ fn decode_block(compressed: &[u8]) -> io::Result<Vec<LogLine>> {
 /// Writes a file completely or not at all, and returns its size.
 pub(super) fn write(dir: &Path, header: &Header, blocks: &[Vec<u8>]) -> io::Result<u64> {
     DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-    let target = path(dir, header.instance);
-    let temporary = target.with_extension("new");
-    let written = write_new(&temporary, header, blocks).and_then(|size| fs::rename(&temporary, &target).map(|()| size));
-    if written.is_err() {
-        // The next start of the agent also deletes it.
-        let _ = fs::remove_file(&temporary);
-    } else if let Err(error) = File::open(dir).and_then(|dir| dir.sync_all()) {
-        tracing::debug!(%error, "cannot sync the directory of the archive");
+    let new = NewFile::create(&path(dir, header.instance))?;
+    let mut out = BufWriter::new(new.file());
+    out.write_all(&SIGNATURE)?;
+    write_frame(&mut out, &serde_json::to_vec(header)?)?;
+    for block in blocks {
+        write_frame(&mut out, block)?;
     }
-    written
+    out.into_inner().map_err(io::IntoInnerError::into_error)?;
+    Ok(new.commit()?.metadata()?.len())
 }
 
 /// Replaces the header of a file, and returns the new size.
@@ -96,18 +96,6 @@ pub(super) fn rewrite(dir: &Path, header: &Header) -> io::Result<u64> {
     let (mut file, old) = open(&path(dir, header.instance))?;
     let blocks = (0..old.blocks).map(|_| read_frame(&mut file)).collect::<io::Result<Vec<_>>>()?;
     write(dir, header, &blocks)
-}
-
-fn write_new(path: &Path, header: &Header, blocks: &[Vec<u8>]) -> io::Result<u64> {
-    let mut out = BufWriter::new(OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?);
-    out.write_all(&SIGNATURE)?;
-    write_frame(&mut out, &serde_json::to_vec(header)?)?;
-    for block in blocks {
-        write_frame(&mut out, block)?;
-    }
-    out.flush()?;
-    out.get_ref().sync_all()?;
-    Ok(out.get_ref().metadata()?.len())
 }
 
 fn write_frame(out: &mut impl Write, content: &[u8]) -> io::Result<()> {
