@@ -4,7 +4,7 @@
 //! number of connected agents and clients.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use ring_state::{RowKey, State};
@@ -13,6 +13,7 @@ use ring_types::{DeploymentId, InstanceId, Name, NodeId, TokenId, UserId};
 use tokio::sync::Notify;
 
 use ring_ca::pki::affects_trust;
+use ring_support::lock;
 
 #[cfg(test)]
 mod tests;
@@ -310,8 +311,4 @@ impl Drop for Subscription {
             }
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,6 +1,4 @@
-//! Work that blocks its thread.
-
-use std::sync::{Mutex, MutexGuard, PoisonError};
+//! Runs work that blocks on its own thread.
 
 /// Runs file operations and long computations on another thread, so that they do not delay heartbeats.
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
@@ -10,8 +8,4 @@ pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
         // The process is ending.
         Err(_) => std::future::pending().await,
     }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

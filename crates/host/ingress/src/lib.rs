@@ -15,8 +15,4 @@ pub use launch::stop;
 pub use process::process_main;
 pub use settings::{IngressConfig, Settings};
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
+use ring_support::lock;

@@ -30,8 +30,4 @@ pub use protocol::{check_paths, test_tunnels};
 pub use settings::{Device, NetworkConfig, Settings};
 pub use unavailable::Unavailable;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
+use ring_support::lock;

@@ -8,7 +8,7 @@ mod space;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 use std::{fs, io};
 
@@ -20,6 +20,7 @@ use crate::error::{Error, Result};
 use crate::key::{ALGORITHM, BlobKey};
 use crate::options::BlobOptions;
 use crate::part::Part;
+pub(crate) use ring_support::lock;
 
 /// The sender of a part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,10 +55,6 @@ struct Entry {
     bytes: u64,
     /// The last write, while the blob waits for its image.
     pending: Option<(Instant, Origin)>,
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Disk {

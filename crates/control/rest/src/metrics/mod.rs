@@ -17,9 +17,10 @@ mod table;
 mod tests;
 mod totals;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use axum::http::HeaderMap;
+use ring_support::lock;
 use ring_types::Name;
 use ring_types::metrics::MetricFamily;
 use tokio::task::spawn_blocking;
@@ -117,8 +118,4 @@ async fn collect<T: Send + 'static>(
         encode(table.into_families())
     });
     task.await.map_err(ApiError::internal)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,10 +1,11 @@
 //! The documents of the issuers, in the memory of one control node.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ring_state::TrustedIssuer;
+use ring_support::lock;
 use tokio::time::{Instant, sleep_until};
 
 use crate::oidc::Error;
@@ -60,10 +61,6 @@ impl<T: Clone> Cache<T> {
         }
         self.last = Some((start, result));
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Issuers {

@@ -18,7 +18,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ring_proto::agent::v1 as wire;
@@ -32,10 +32,8 @@ use self::records::RecordFile;
 pub(crate) use self::request::Assigned;
 use self::request::Request;
 pub use self::rules::DiskRules;
-use crate::blocking::lock;
-use crate::context::Context;
-use crate::instance::instances::Instances;
 use crate::observation::archive::{Archive, Limits};
+use ring_support::lock;
 
 /// Maximum number of waiting requests for a clean-up. A preparation that finds the queue full continues without waiting.
 const MAX_REQUESTS: usize = 256;

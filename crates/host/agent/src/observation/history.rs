@@ -6,10 +6,11 @@ pub(crate) mod sampler;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use ring_proto::Message as _;
 use ring_proto::agent::v1::{UsageGap, UsagePoint, UsageQuery, UsageRecord, UsageSeries};
+use ring_support::lock;
 use ring_types::Timestamp;
 use tokio::task::spawn_blocking;
 
@@ -133,10 +134,6 @@ fn add_selected(found: &mut Sums, query: &UsageQuery, (namespace, name): (&str, 
             None => add(found.entry(namespace.to_owned()).or_default().entry(name.to_owned()).or_default()),
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! The record of the images that the agent has pulled. It has its own file, so that older releases can still read the ledger.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs::{self};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -11,7 +11,7 @@ use ring_support::files;
 use ring_types::{RuntimeKind, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::blocking::lock;
+use ring_support::lock;
 
 /// Maximum number of deployments in the record of one image. The oldest one is dropped.
 const MAX_DEPLOYMENTS: usize = 32;
