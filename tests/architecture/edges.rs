@@ -27,7 +27,7 @@ const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("proxy", &["types"]),
     ("ingress", &["daemon", "proxy", "runtime", "types"]),
     ("folder-copy", &[]),
-    ("restic", &["api"]),
+    ("restic", &["api", "types"]),
     ("volume-coordinator", &["types", "state", "planner", "proto", "restic", "image-store", "ca", "dispatcher", "store"]),
     ("agent", &["restic", "folder-copy", "runtime", "proto", "state", "types"]),
     ("ca", &["types", "state", "proto", "api"]),

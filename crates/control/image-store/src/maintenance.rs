@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ring_state::RowKey;
 use ring_store::Update;
+use ring_types::Backoff;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::blobs::Blobs;
@@ -12,8 +13,7 @@ use crate::error::Result;
 use crate::key::BlobKey;
 use crate::read::Source;
 
-/// The pause after an incomplete repair. It doubles up to the interval.
-const FIRST_RETRY: Duration = Duration::from_millis(500);
+const RETRY: Backoff = Backoff::new(Duration::from_secs(1), INTERVAL);
 const INTERVAL: Duration = Duration::from_mins(1);
 const SCRUB_INTERVAL: Duration = Duration::from_hours(24);
 
@@ -50,20 +50,20 @@ impl Blobs {
     }
 
     async fn keep_reconciled(&self) {
-        let mut retry = FIRST_RETRY;
+        let mut retry = RETRY;
         loop {
             let pause = match self.reconcile().await {
                 Ok(()) => {
-                    retry = FIRST_RETRY;
+                    retry = RETRY;
                     INTERVAL
                 }
                 Err(error) => {
-                    retry = (retry * 2).min(INTERVAL);
+                    let delay = retry.next_delay();
                     // Short failures are normal during a start or an election.
-                    if retry == INTERVAL {
+                    if delay == INTERVAL {
                         tracing::warn!(%error, "cannot update the stored images of this control node");
                     }
-                    retry
+                    delay
                 }
             };
             let _ = timeout(pause, self.disk.outdated.notified()).await;

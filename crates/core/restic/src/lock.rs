@@ -7,6 +7,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use ring_types::Backoff;
 use rustic_core::Id;
 use rustic_core::jiff::{SignedDuration, Timestamp};
 use rustix::process::{Pid, test_kill_process};
@@ -21,8 +22,7 @@ use crate::snapshot::PROGRAM;
 /// The times of restic.
 const REFRESH: Duration = Duration::from_mins(5);
 const STALE: SignedDuration = SignedDuration::from_mins(30);
-/// Between two looks at the lock of another program.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(10));
+const PAUSES: Backoff = Backoff::millis(200, 10_000);
 
 #[derive(Clone, Copy, PartialEq)]
 enum Access {
@@ -196,15 +196,14 @@ impl Keeper {
 /// Holds no lock meanwhile, which would disturb the other program.
 fn wait_for_others(store: &Unlocked) -> Result<()> {
     let progress = &store.objects.progress;
-    let (notice, start, mut pause) = (progress.notice(), Instant::now(), PAUSES.0);
+    let (notice, start, mut pauses) = (progress.notice(), Instant::now(), PAUSES);
     while let Some((_, file)) = others(store, None)?.iter().find(|(_, file)| file.blocks(Access::Shared)) {
         let cause = format!("restic has locked the repository (process {} on {:.64})", file.pid, file.hostname);
         if progress.patience.locks.is_some_and(|limit| start.elapsed() > limit) {
             return Err(Error::new(format!("{cause}: try again when it has finished")));
         }
         notice.show(format!("{cause}; waiting"));
-        progress.sleep(pause)?;
-        pause = (pause * 2).min(PAUSES.1);
+        progress.sleep(pauses.next_delay())?;
     }
     Ok(())
 }

@@ -16,10 +16,11 @@ use crate::queue::Queue;
 use crate::response::{Accepted, Failure};
 use crate::settings::Settings;
 use crate::transport::{Identity, Transport};
+use ring_types::Backoff;
 
 /// Time in which items accumulate for a batch. It doubles after each failure.
 const BATCH_DELAY: Duration = Duration::from_millis(250);
-const MAX_DELAY: Duration = Duration::from_secs(8);
+const RETRY: Backoff = Backoff::new(BATCH_DELAY.saturating_mul(2), Duration::from_secs(8));
 /// Shortest time between two notes about lost items.
 const NOTE_INTERVAL: Duration = Duration::from_mins(10);
 
@@ -95,7 +96,7 @@ pub(crate) fn spawn(
 impl Exporter {
     async fn run(&self, control: &Control, outages: &Outages) {
         control.begin.cancelled().await;
-        let (mut delay, mut notes) = (BATCH_DELAY, [Note::default(), Note::default()]);
+        let (mut delay, mut retry, mut notes) = (BATCH_DELAY, RETRY, [Note::default(), Note::default()]);
         loop {
             control.stop.run_until_cancelled(self.wait_batch(delay)).await;
             let batch = self.queue.batch();
@@ -107,7 +108,7 @@ impl Exporter {
                 Ok(accepted) => {
                     self.queue.remove(count);
                     self.log_success(outages, &accepted, &mut notes);
-                    delay = BATCH_DELAY;
+                    (delay, retry) = (BATCH_DELAY, RETRY);
                 }
                 Err(_) if control.stop.is_cancelled() => return,
                 Err(failure) => {
@@ -115,7 +116,7 @@ impl Exporter {
                         self.queue.remove(count);
                     }
                     log_failure(&self.transport.settings, outages, &failure);
-                    delay = (delay * 2).min(MAX_DELAY).max(failure.retry_after.unwrap_or_default());
+                    delay = retry.next_delay().max(failure.retry_after.unwrap_or_default());
                 }
             }
         }

@@ -53,6 +53,8 @@ pub use specification::update::{UpdateOrder, UpdateParallelism, UpdatePolicy};
 pub use specification::upload::{Upload, UploadChanges};
 pub use validate::violation::{Rule, Violation};
 pub use validate::{check, validate};
+#[doc(hidden)]
+pub use values::backoff::Backoff;
 pub use values::calendar::{Calendar, CalendarError};
 pub use values::error_text::without_error_number;
 pub use values::id::*;

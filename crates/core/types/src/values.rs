@@ -1,5 +1,6 @@
 //! The smallest values: ids, names, times, amounts and words.
 
+pub(crate) mod backoff;
 pub(crate) mod calendar;
 pub(crate) mod error_text;
 pub(crate) mod id;

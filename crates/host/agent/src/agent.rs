@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, OptionFuture};
 use ring_runtime::{FoundInstance, Hint, Runtime, RuntimeError};
+use ring_support::jitter;
 use ring_types::NodeInfo;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_stream::StreamExt as _;
 use tokio_util::sync::CancellationToken;
 
-use crate::backoff::backoff;
 use crate::config::AgentConfig;
 use crate::context::{Context, boot_id};
 use crate::data::blobs::Blobs;
@@ -30,7 +30,7 @@ use crate::host::node_info;
 use crate::host::path_resolver::PathResolver;
 use crate::host::runtimes::RuntimeReports;
 use crate::host::stop_marks::StopMarks;
-use crate::host::usage::{self as host_usage, HostHistory};
+use crate::host::usage::{self as host_usage};
 use crate::instance::instances::Instances;
 use crate::instance::ledger::Ledger;
 use crate::instance::outbox::Outbox;
@@ -253,7 +253,7 @@ async fn watch_runtime(runtime: &Arc<dyn Runtime>, instances: &Arc<Instances>, c
                     Some(Err(error)) => {
                         failures += 1;
                         tracing::debug!(runtime = %kind, failures, %error, "cannot list the instances of the runtime");
-                        listing = Some(list_after(Arc::clone(runtime), backoff(failures, context.timing.retry_delay)));
+                        listing = Some(list_after(Arc::clone(runtime), jitter(context.timing.retry_delay.after(failures))));
                     }
                     found => {
                         (failures, listing) = (0, None);

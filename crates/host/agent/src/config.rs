@@ -9,6 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use ring_runtime::{ClusterNetwork, Ingress, Runtime};
 use ring_state::HostFingerprint;
+use ring_types::Backoff;
 use ring_types::{NodeCapacity, NodeId};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
@@ -120,7 +121,7 @@ pub struct AgentTiming {
     /// The agent closes a session when a claim or report is not answered within this time.
     pub reply_timeout: Duration,
     /// First and longest delay before a failed operation is retried.
-    pub retry_delay: (Duration, Duration),
+    pub retry_delay: Backoff,
     /// Longest delay before the next connection attempt.
     pub max_reconnect_delay: Duration,
     /// Interval of the inspection of running instances without hints.
@@ -142,7 +143,7 @@ impl Default for AgentTiming {
             connect_timeout: Duration::from_secs(3),
             welcome_timeout: Duration::from_secs(15),
             reply_timeout: Duration::from_secs(20),
-            retry_delay: (Duration::from_millis(100), Duration::from_secs(15)),
+            retry_delay: Backoff::millis(100, 15_000),
             max_reconnect_delay: Duration::from_secs(5),
             inspect_interval: Duration::from_mins(1),
             usage_interval: Duration::from_secs(5),

@@ -4,15 +4,12 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
 
-use rand::RngExt as _;
 use ring_runtime::{ClusterAttachment, ClusterNetwork, Runtime, RuntimeError, RuntimeErrorKind};
 use ring_types::{ClusterVersion, Feature, InstanceId, NodeId, RuntimeKind, StartFailure};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::backoff::backoff;
 use crate::config::AgentTiming;
 use crate::data::blobs::Blobs;
 use crate::data::freezer::Freezer;

@@ -5,7 +5,6 @@
 //! - The agent does not know why, where else or how often an instance runs. The planner decides that.
 
 mod agent;
-mod backoff;
 mod blocking;
 mod config;
 mod context;

@@ -24,24 +24,24 @@ use std::time::Duration;
 
 use ring_proto::Wire as _;
 use ring_proto::agent::v1::agent_service_client::AgentServiceClient;
-use ring_proto::agent::v1::{AgentMessage, ControlMessage, Hello, Welcome, agent_message, control_message};
+use ring_proto::agent::v1::{AgentMessage, Hello, agent_message, control_message};
 use ring_types::{ClusterIncarnation, Epoch, Feature, NodeInfo};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Streaming;
 
 pub use self::connection::Connection;
 use self::open::{OpenSession, SessionEnd};
-use crate::backoff::backoff;
-use crate::config::{AgentConfig, ControlConnector};
+use crate::config::AgentConfig;
 use crate::context::Context;
 use crate::instance::instances::Instances;
 use crate::session::last_heartbeat::since_boot;
 pub(crate) use addresses::Addresses;
 use event_loop::SessionLoop;
 use incarnation::KnownIncarnation;
+use ring_support::jitter;
+use ring_types::Backoff;
 use runs::Runs;
 
 /// Number of outgoing messages that can wait for the connection, without instance and command output.
@@ -111,7 +111,7 @@ impl Sessions {
             let is_paced = self.context.cluster_version().has(Feature::SessionAdmission);
             let pause = if is_paced || self.instances.needs_contact() { 0 } else { self.pause };
             let spread = (REDIAL_SPREAD * pause * failures.min(3)).mul_f64(rand::random());
-            let delay = backoff(failures, (REDIAL_FIRST, self.config.timing.max_reconnect_delay)) + spread;
+            let delay = jitter(Backoff::new(REDIAL_FIRST, self.config.timing.max_reconnect_delay).after(failures)) + spread;
             // A disconnected node retries without end, so each cause is a warning only once in some time.
             if welcomed || failures % WARN_AGAIN_AFTER == 0 {
                 logged.clear();

@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use ring_daemon::{Connection, Directory, Feed};
 use ring_runtime::Ingress;
+use ring_types::Backoff;
 use ring_types::InstanceId;
 use ring_types::ingress::{IngressStatus, IngressUpdate, IngressView, TrafficReport};
 use rustix::process::Signal;
@@ -20,8 +21,7 @@ use crate::settings::IngressConfig;
 use crate::{launch, lock};
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
-/// First and longest pause between two questions about stopping instances. Most requests end within milliseconds.
-const USE_PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(50));
+const USE_PAUSES: Backoff = Backoff::millis(2, 50);
 const RESTART: Duration = Duration::from_secs(1);
 const UPGRADE_RETRY: Duration = Duration::from_secs(10);
 
@@ -144,14 +144,13 @@ impl Shared {
     }
 
     async fn wait_unused(&self, instances: &[InstanceId]) -> io::Result<()> {
-        let ((mut connection, _), mut pause) = (self.connect().await?, USE_PAUSES.0);
+        let ((mut connection, _), mut pauses) = (self.connect().await?, USE_PAUSES);
         loop {
             connection.send(&Request::Uses(instances.to_vec())).await?;
             if !connection.receive::<bool>().await? {
                 return Ok(());
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(USE_PAUSES.1);
+            sleep(pauses.next_delay()).await;
         }
     }
 

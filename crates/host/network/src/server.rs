@@ -5,6 +5,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ring_types::Backoff;
 use ring_types::network::{NetworkUpdate, NetworkView, NodeNetwork, TunnelStatus, subnet_of};
 use ring_types::{InstanceId, RuntimeKind, UpdatePolicy};
 use tokio::net::UnixListener;
@@ -20,8 +21,7 @@ use crate::settings::Identity;
 
 /// The client repeats its request after this time.
 const ATTACH_WAIT: Duration = Duration::from_secs(1);
-/// First pause between two searches for open connections. It doubles, because each search reads all connections of the host.
-const CONNECTION_PAUSE: Duration = Duration::from_millis(20);
+const CONNECTION_PAUSES: Backoff = Backoff::millis(20, 2_000);
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// A request for the main loop.
@@ -118,10 +118,9 @@ impl Server {
         while let Some(end) = Some(given.valid_until(addresses)).filter(|end| *end > Instant::now()) {
             sleep_until(end.into()).await;
         }
-        let mut pause = CONNECTION_PAUSE;
+        let mut pauses = CONNECTION_PAUSES;
         while has_connections(addresses.to_vec()).await? {
-            sleep(pause).await;
-            pause *= 2;
+            sleep(pauses.next_delay()).await;
         }
         Ok(())
     }

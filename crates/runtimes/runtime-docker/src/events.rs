@@ -9,6 +9,7 @@ use bollard::query_parameters::EventsOptions;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use ring_runtime::{Hint, now};
+use ring_types::Backoff;
 use ring_types::Timestamp;
 use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval, sleep};
@@ -25,8 +26,7 @@ const OVERLAP: Duration = Duration::from_secs(5);
 /// Interval of pings while the event stream is open.
 const PING: Duration = Duration::from_secs(15);
 
-/// First and longest delay between attempts to reach the engine.
-const RETRY_DELAYS: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(2)];
+const RETRY: Backoff = Backoff::millis(200, 2_000);
 
 /// Number of hints that can wait for the receiver. The event reader then waits.
 const HINT_QUEUE: usize = 256;
@@ -68,12 +68,11 @@ async fn read(containers: &Arc<Containers>, sender: &mpsc::Sender<Hint>) {
 
 /// Waits until the engine answers. Returns true when the first request succeeded.
 async fn wait_available(client: &Client) -> bool {
-    let mut pause = RETRY_DELAYS[0];
+    let mut retry = RETRY;
     let mut at_once = true;
     while !matches!(client.request(|docker| async move { docker.ping().await }).await, Ok(Ok(_))) {
         at_once = false;
-        sleep(pause).await;
-        pause = (pause * 2).min(RETRY_DELAYS[1]);
+        sleep(retry.next_delay()).await;
     }
     at_once
 }

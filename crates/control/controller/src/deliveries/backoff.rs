@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ring_types::Backoff;
 use ring_types::Span;
 
 /// Retry settings of deliveries.
@@ -42,8 +43,7 @@ impl DeliveryOptions {
     }
 
     fn full_backoff(&self, failed: u32) -> Span {
-        let doubled = 1_u64.checked_shl(failed.saturating_sub(1)).unwrap_or(u64::MAX);
-        Span(self.min_backoff.0.saturating_mul(doubled).min(self.max_backoff.0))
+        Backoff::millis(self.min_backoff.0, self.max_backoff.0).span_after(failed)
     }
 }
 

@@ -7,6 +7,7 @@ use instant_acme::{
     NewOrder, Order, OrderStatus,
 };
 use rcgen::{CertificateParams, DistinguishedName, KeyPair};
+use ring_types::Backoff;
 use ring_types::Span;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
@@ -15,8 +16,7 @@ use tokio::time::Instant;
 use crate::acme::failure::{Failure, Kind, RENEW};
 use crate::acme::transport::last_retry_after;
 
-const FIRST_POLL: Duration = Duration::from_millis(250);
-const MAX_POLL: Duration = Duration::from_secs(5);
+const POLLS: Backoff = Backoff::millis(250, 5_000);
 /// An attempt sleeps at most until this time after its first poll. It stores a later time from `Retry-After`, and ends.
 const POLL_TIME: Duration = Duration::from_secs(30);
 /// The longest `Retry-After` of a poll. After a longer one, the order would be too old to continue.
@@ -83,7 +83,7 @@ pub(crate) async fn complete(order: &mut Order, kind: ChallengeType, host: &str,
 }
 
 async fn wait_while(order: &mut Order, status: OrderStatus, deadline: Instant) -> Result<(), Failure> {
-    let mut delay = FIRST_POLL;
+    let mut polls = POLLS;
     while order.state().status == status {
         let requested = last_retry_after().unwrap_or(Span::ZERO).min(MAX_POLL_DELAY);
         if requested > Span::ZERO && Instant::now() + requested.duration() > deadline {
@@ -94,8 +94,7 @@ async fn wait_while(order: &mut Order, status: OrderStatus, deadline: Instant) -
                 "wait: the leader continues the order after the pause",
             ));
         }
-        tokio::time::sleep(delay.max(requested.duration())).await;
-        delay = MAX_POLL.min(delay * 2);
+        tokio::time::sleep(polls.next_delay().max(requested.duration())).await;
         order.refresh().await?;
     }
     Ok(())

@@ -1,6 +1,7 @@
 //! Decides the next step for each host, and its time. All functions are pure.
 
 use ring_state::{Certificate, CertificateFailure, IssuedCertificate};
+use ring_types::Backoff;
 use ring_types::{Name, Span, Timestamp};
 use sha2::{Digest, Sha256};
 
@@ -9,8 +10,7 @@ pub(crate) const MAX_ATTEMPTS: usize = 16;
 /// A new route needs time to reach the ingress nodes. Failed name checks are not stored during this time.
 const GRACE: Span = Span::seconds(10);
 const GRACE_RETRY: Span = Span(500);
-const FIRST_RETRY: Span = Span::seconds(5);
-const MAX_RETRY: Span = Span::seconds(300);
+const RETRY: Backoff = Backoff::millis(5_000, 300_000);
 /// The time between two requests for the renewal window: without `Retry-After`, and its limits.
 const WINDOW_INTERVAL: Span = Span::seconds(6 * 3600);
 const MIN_WINDOW_INTERVAL: Span = Span::seconds(60);
@@ -70,8 +70,8 @@ impl Pace {
             Outcome::Wait(delay) => Self { not_before: now + delay, ..self },
             Outcome::NotYet => Self { first_miss: self.first_miss.or(Some(now)), not_before: now + GRACE_RETRY, ..self },
             Outcome::Retry => {
-                let delay = MAX_RETRY.min(Span(FIRST_RETRY.0 << self.retries.min(16)));
-                Self { retries: self.retries.saturating_add(1), not_before: now + delay, ..self }
+                let retries = self.retries.saturating_add(1);
+                Self { retries, not_before: now + RETRY.span_after(retries), ..self }
             }
         }
     }

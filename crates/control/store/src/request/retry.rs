@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
-use rand::RngExt;
 use ring_proto::raft::v1 as wire;
 use ring_proto::raft::v1::refused::Reason;
+use ring_support::jitter;
+use ring_types::Backoff;
 use tokio::time::{Instant, sleep_until};
 
 use crate::raft::replica::Replica;
@@ -13,9 +14,7 @@ use crate::raft::types::{Peer, node_id};
 use crate::transport::peers::{ChannelKind, Client, Peers, was_not_received};
 use crate::{MissingMember, StoreError};
 
-/// Delay after the first failed attempt. It doubles up to the maximum.
-const FIRST_PAUSE: Duration = Duration::from_millis(10);
-const LONGEST_PAUSE: Duration = Duration::from_millis(250);
+const PAUSES: Backoff = Backoff::millis(10, 250);
 /// Least remaining time for another attempt.
 const SHORTEST_TRY: Duration = Duration::from_millis(100);
 
@@ -65,7 +64,7 @@ impl Replica {
         F: Future<Output = Result<T, AttemptError<E>>>,
     {
         let deadline = Instant::now() + self.config.retry_timeout;
-        let (mut pause, mut uncertain) = (FIRST_PAUSE, false);
+        let (mut pauses, mut uncertain) = (PAUSES, false);
         let mut leadership = self.leadership.clone();
         loop {
             match attempt(deadline).await {
@@ -75,7 +74,7 @@ impl Replica {
                 Err(AttemptError::Retry) => {}
             }
             let now = Instant::now();
-            let wait = pause.mul_f64(rand::rng().random_range(0.5..1.0));
+            let wait = jitter(pauses.next_delay());
             // An attempt without enough time would only make the result uncertain.
             if now + wait + SHORTEST_TRY >= deadline {
                 let missing = Box::pin(async { self.peers.unresponsive_voters(&self.metrics()).await }).await;
@@ -86,7 +85,6 @@ impl Replica {
                 _ = leadership.wait_for(|l| l.leader.is_some()), if self.leadership.borrow().leader.is_none() => {}
                 () = sleep_until(now + wait) => {}
             }
-            pause = (pause * 2).min(LONGEST_PAUSE);
         }
     }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use reqwest::{Method, Response, StatusCode, header};
+use ring_types::Backoff;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
@@ -54,9 +55,7 @@ pub(super) enum AttemptError {
     Final(ClientError),
 }
 
-/// First delay between two rounds over all control nodes. It doubles up to the maximum.
-const FIRST_DELAY: Duration = Duration::from_millis(100);
-const MAX_DELAY: Duration = Duration::from_secs(1);
+const PAUSES: Backoff = Backoff::millis(100, 1_000);
 /// A request that waits for a change can outlast more than one very short token.
 const MAX_RENEWALS: u32 = 3;
 
@@ -91,7 +90,7 @@ impl Client {
         attempt: impl Fn(usize) -> F,
     ) -> Result<T, ClientError> {
         let start = Instant::now();
-        let mut pause = FIRST_DELAY;
+        let mut pauses = PAUSES;
         loop {
             let (error, wait) = match self.try_all_hosts(&attempt).await {
                 Ok(result) => return result,
@@ -101,12 +100,11 @@ impl Client {
                 ClientError::Unreachable(_) => self.timeouts.unreachable,
                 _ => self.timeouts.unavailable,
             };
-            let wait = wait.unwrap_or(pause);
+            let wait = wait.unwrap_or(pauses.next_delay());
             if start.elapsed() + wait > timeout {
                 return Err(error);
             }
             tokio::time::sleep(wait).await;
-            pause = (pause * 2).min(MAX_DELAY);
         }
     }
 

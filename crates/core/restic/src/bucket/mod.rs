@@ -32,6 +32,8 @@ use self::xml::Document;
 use crate::control::{POLL, Progress};
 use crate::error::{Error, Result};
 use crate::storage::{MAX_OBJECT, Storage};
+use ring_support::jitter;
+use ring_types::Backoff;
 
 const SIGNATURE_LIFE: Duration = Duration::from_hours(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
@@ -88,7 +90,8 @@ impl Bucket {
 
     async fn retry<T>(&self, attempt: impl AsyncFn() -> Attempt<T>) -> Result<T> {
         let (patience, notice) = (self.progress.patience, self.progress.notice());
-        let (start, mut pause, mut failing_since) = (Instant::now(), POLL, None);
+        let (start, mut failing_since) = (Instant::now(), None);
+        let mut pauses = Backoff::new(POLL, LONGEST_PAUSE.min(patience.retries / 8));
         loop {
             let (cause, error) = match attempt().await {
                 Ok(value) => return Ok(value),
@@ -97,13 +100,12 @@ impl Bucket {
             };
             // A first attempt can move bytes for any time. Only the silence at its end counts as a failure.
             let since = *failing_since.get_or_insert_with(|| start + start.elapsed().saturating_sub(patience.silence));
+            let pause = pauses.next_delay();
             if since.elapsed() + pause > patience.retries {
                 return Err(error);
             }
             notice.show(format!("{cause}; retrying"));
-            // Nodes with the same schedule should not return at the same moment.
-            sleep(pause.mul_f64(rand::random_range(0.5..1.0))).await;
-            pause = (pause * 2).min(LONGEST_PAUSE).min(patience.retries / 8);
+            sleep(jitter(pause)).await;
         }
     }
 

@@ -7,7 +7,7 @@ use prost::Message;
 use ring_types::output::{OutputBatch, OutputKind, OutputRecord, OutputSource};
 use tokio::sync::{mpsc, oneshot};
 
-use super::{BATCH_DELAY, Control, MAX_DELAY, Note, Outages, log_accepted, log_failure};
+use super::{Control, Note, Outages, RETRY, log_accepted, log_failure};
 use crate::otlp::collector::logs::v1::ExportLogsServiceRequest;
 use crate::otlp::common::v1::any_value::Value;
 use crate::otlp::common::v1::{AnyValue, InstrumentationScope, KeyValue};
@@ -82,7 +82,7 @@ impl OutputExporter {
 
     /// Also repeats a request after a permanent error such as wrong credentials, because an administrator can correct those.
     async fn deliver(&mut self, message: Vec<u8>, records: u64, outages: &Outages) {
-        let (settings, mut delay) = (&self.transport.settings, BATCH_DELAY);
+        let (settings, mut retry) = (&self.transport.settings, RETRY);
         loop {
             match self.transport.post(message.clone()).await {
                 Ok(accepted) => return log_accepted(settings, outages, &accepted, &mut self.discarded),
@@ -98,8 +98,7 @@ impl OutputExporter {
                 }
                 Err(failure) => {
                     log_failure(settings, outages, &failure);
-                    delay = (delay * 2).min(MAX_DELAY);
-                    tokio::time::sleep(delay.max(failure.retry_after.unwrap_or_default())).await;
+                    tokio::time::sleep(retry.next_delay().max(failure.retry_after.unwrap_or_default())).await;
                 }
             }
         }

@@ -7,6 +7,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::Backoff;
 use crate::outcome::status::words;
 use crate::{Cpu, Memory, Span};
 
@@ -356,8 +357,7 @@ impl RestartPolicy {
 
     /// The delay before restart `count`, counted from 1.
     pub fn pause(&self, count: u32) -> Span {
-        let doubled = self.backoff.0.saturating_mul(1 << count.saturating_sub(1).min(30));
-        Span(doubled.min(self.max_backoff.0))
+        Backoff::millis(self.backoff.0, self.max_backoff.0).span_after(count)
     }
 }
 

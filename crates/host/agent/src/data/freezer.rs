@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ring_runtime::{Runtime, now};
+use ring_support::jitter;
 use ring_types::{InstanceId, RuntimeKind, Span, Timestamp};
 use tokio::process::{Child, Command};
 use tokio::sync::oneshot;
@@ -16,7 +17,6 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-use crate::backoff::backoff;
 use crate::config::AgentTiming;
 use crate::data::file::SavedValue;
 use crate::short_id::short_id;
@@ -180,7 +180,7 @@ impl Freezer {
             if failures.is_power_of_two() {
                 tracing::error!(instance = short_id(instance), %error, "cannot thaw the instance, retrying");
             }
-            sleep(backoff(failures, self.timing.retry_delay)).await;
+            sleep(jitter(self.timing.retry_delay.after(failures))).await;
         }
     }
 }

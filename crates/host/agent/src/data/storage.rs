@@ -9,19 +9,14 @@ pub(crate) mod cleaner;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use futures::future::join_all;
-use ring_runtime::{AnonymousVolumes, Observed, Runtime, RuntimeError, RuntimeErrorKind};
+use ring_runtime::AnonymousVolumes;
 use ring_types::{InstanceId, Revision, RuntimeKind};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
-use tokio::time::timeout;
 
 use super::file::SavedValue;
-use crate::backoff::backoff;
-use crate::context::Context;
-use crate::instance::instances::Instances;
 
 /// The anonymous volumes of workers on this host.
 pub(crate) struct Storage {

@@ -13,11 +13,11 @@ use std::sync::{Arc, Weak};
 use ring_runtime::AnonymousVolumes;
 use ring_runtime::{ExecSession, Observed, Runtime, RuntimeError, RuntimeErrorKind, now};
 use ring_state::InstanceReport;
+use ring_support::jitter;
 use ring_types::{Feature, Goal, InstanceId, RuntimeKind, Span};
 use ring_types::{Name, Specification};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::backoff::backoff;
 use crate::context::Context;
 use crate::instance::attachment::Attachment;
 use crate::instance::client_request::ClientRequest;
@@ -388,7 +388,7 @@ impl InstanceTask {
             _ => 1,
         };
         self.failing = Some((step, times));
-        let delay = backoff(times, self.context.timing.retry_delay);
+        let delay = jitter(self.context.timing.retry_delay.after(times));
         let (instance, delay_ms) = (short_id(self.instance), delay.as_millis() as u64);
         if times == 1 {
             tracing::warn!(instance, step, %problem, "step failed, retrying");

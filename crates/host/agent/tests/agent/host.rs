@@ -110,7 +110,7 @@ impl Host {
             rules: self.rules.clone(),
             timing: AgentTiming {
                 probe_interval: Duration::from_millis(50),
-                retry_delay: (Duration::from_millis(5), Duration::from_millis(50)),
+                retry_delay: ring_types::Backoff::millis(5, 50),
                 max_reconnect_delay: Duration::from_millis(200),
                 claim_retry_delay: Duration::from_millis(50),
                 min_uptime: self.settle,

@@ -5,7 +5,6 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bollard::container::LogOutput;
 use bollard::errors::Error;
@@ -13,6 +12,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use ring_runtime::{ExecEvent, RuntimeError};
+use ring_types::Backoff;
 use tokio::time::sleep;
 
 use super::end::EndOnDrop;
@@ -23,8 +23,7 @@ use crate::containers::Containers;
 /// Beginnings of the engine's message when it cannot execute a command.
 const REFUSAL: [&[u8]; 2] = [b"OCI runtime exec failed", b"OCI runtime error"];
 
-/// First and longest delay between checks for the exit of a command that has closed its output.
-const CHECK_DELAYS: [Duration; 2] = [Duration::from_millis(5), Duration::from_millis(500)];
+const CHECK_PAUSES: Backoff = Backoff::millis(5, 500);
 
 type Events = BoxStream<'static, Result<ExecEvent, RuntimeError>>;
 
@@ -115,7 +114,7 @@ impl Reader {
     /// Waits for the exit code after the output has ended. The engine may record the exit later, and a command can close its
     /// output long before it exits.
     async fn exit(&mut self) -> Result<i32, RuntimeError> {
-        let [mut pause, longest] = CHECK_DELAYS;
+        let mut pauses = CHECK_PAUSES;
         loop {
             let (exec, client) = (&self.exec, &self.containers.client);
             let response = client.request(|docker| async move { docker.inspect_exec(exec).await }).await?;
@@ -123,8 +122,7 @@ impl Reader {
             if let Some(code) = inspected.exit_code.filter(|_| inspected.running != Some(true)) {
                 return Ok(i32::try_from(code).unwrap_or(255));
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(longest);
+            sleep(pauses.next_delay()).await;
         }
     }
 }

@@ -3,6 +3,7 @@
 use ring_api::client::{Client, ClientError};
 use ring_api::model::{Deployment, Release};
 use ring_api::query::DeploymentQuery;
+use ring_types::Backoff;
 use ring_types::{DeploymentStatus, Kind, OnReleaseFailure, ReleaseStatus};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -29,11 +30,10 @@ pub(crate) struct ReleaseWatcher {
 impl ReleaseWatcher {
     pub(crate) fn start(client: &Client, id: ReleaseId) -> Self {
         let ((to, answers), mut reader) = (mpsc::channel(1), JoinSet::new());
-        let (client, ReleaseId { namespace, name, .. }, mut pause) = (client.clone(), id.clone(), PAUSE);
+        let (client, ReleaseId { namespace, name, .. }, mut pause) = (client.clone(), id.clone(), Backoff::new(PAUSE, MAX_PAUSE));
         reader.spawn(async move {
             while to.send(client.releases(Some(&namespace), Some(&name)).await).await.is_ok() {
-                sleep(pause).await;
-                pause = (pause * 2).min(MAX_PAUSE);
+                sleep(pause.next_delay()).await;
             }
         });
         Self { id, history: None, is_fresh: false, answers, _reader: reader }

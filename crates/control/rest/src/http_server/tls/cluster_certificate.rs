@@ -8,6 +8,7 @@ use std::time::Duration;
 use ring_ca::pki::{CertificateIssuer, HostKey, Identity, IssueError, certificate_from_pem, host_name};
 use ring_ca::tls::HostTls;
 use ring_store::Store;
+use ring_types::Backoff;
 use sysinfo::Networks;
 use tokio_util::sync::CancellationToken;
 
@@ -16,7 +17,7 @@ use crate::clock;
 
 /// Delay after the first failure. It doubles up to the longest delay.
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
-const MAX_RETRY_DELAY: Duration = Duration::from_mins(1);
+const RETRY: Backoff = Backoff::millis(200, 60_000);
 /// Longest sleep, so that a change of the clock is noticed.
 const MAX_SLEEP: Duration = Duration::from_hours(1);
 /// Highest number of addresses in a certificate.
@@ -76,17 +77,16 @@ pub(crate) async fn renew_certificate(
     stop: CancellationToken,
 ) {
     let mut replaced = host.replacements();
-    let mut pause = MIN_RETRY_DELAY;
+    let mut retry = RETRY;
     loop {
         let wait = match signer.sign(&tls) {
             Ok(good) => {
-                pause = MIN_RETRY_DELAY;
+                retry = RETRY;
                 good.min(MAX_SLEEP).max(MIN_RETRY_DELAY)
             }
             Err(error) => {
                 log_error(&error);
-                pause = (pause * 2).min(MAX_RETRY_DELAY);
-                pause
+                retry.next_delay()
             }
         };
         tokio::select! {

@@ -8,6 +8,7 @@ use futures::{StreamExt as _, stream};
 use ring_proto::agent::v1::blob_service_client::BlobServiceClient;
 use ring_proto::agent::v1::{BlobPart, ReadBlobRequest};
 use ring_runtime::{BlobStream, RuntimeError, RuntimeErrorKind};
+use ring_support::jitter;
 use ring_types::StartFailure;
 use ring_types::image::Blob;
 use sha2::{Digest as _, Sha256};
@@ -17,7 +18,6 @@ use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
 use super::control_nodes::Source;
-use crate::backoff::backoff;
 
 /// Longest time without data. A busy control node answers after 20 seconds.
 const STALL_TIMEOUT: Duration = Duration::from_secs(45);
@@ -82,7 +82,7 @@ impl Download {
                     let lost = |cause| self.error(&format!("is missing on the control nodes ({cause}); {REPAIR}"));
                     return Err(missing.map_or_else(|| self.unreachable(&status), lost));
                 }
-                sleep(backoff(rounds + 2, self.source.blobs.timing.retry_delay)).await;
+                sleep(jitter(self.source.blobs.timing.retry_delay.after(rounds + 2))).await;
                 self.untried = self.source.blobs.addresses();
             }
         }

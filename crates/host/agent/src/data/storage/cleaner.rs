@@ -1,13 +1,13 @@
 //! Deletes the storage that no slot keeps and no instance uses.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use futures::future::join_all;
 use ring_runtime::{Observed, Runtime, RuntimeError, RuntimeErrorKind};
+use ring_support::jitter;
 use tokio::time::timeout;
 
 use super::{Kept, KnownVolume, Storage};
-use crate::backoff::backoff;
 use crate::context::Context;
 use crate::instance::instances::Instances;
 
@@ -15,7 +15,8 @@ use crate::instance::instances::Instances;
 pub(crate) async fn clean_up(context: Arc<Context>, instances: Arc<Instances>) -> String {
     let (storage, mut failures) = (&context.storage, 0);
     loop {
-        let delay = if failures == 0 { context.timing.inspect_interval } else { backoff(failures, context.timing.retry_delay) };
+        let delay =
+            if failures == 0 { context.timing.inspect_interval } else { jitter(context.timing.retry_delay.after(failures)) };
         // The timeout is the retry.
         let _ = timeout(delay, storage.changed.notified()).await;
         if failures == 0 && storage.known.lock().volumes.is_empty() {

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ring_runtime::{Observed, RuntimeError};
+use ring_support::jitter;
+use ring_types::Backoff;
 use ring_types::InstanceState;
 use tokio::time::{Instant, sleep_until};
 
 use super::{Clearing, InstanceTask};
-use crate::backoff::backoff;
 use crate::instance::desired::Desired;
 use crate::instance::record::Phase;
 use crate::observation::archive::Copied;
@@ -47,7 +48,7 @@ impl InstanceTask {
             if failures == 1 {
                 tracing::info!(instance = short_id(self.instance), %error, "an ended job stays in its runtime for now");
             }
-            let delay = backoff(failures, (self.context.timing.clearing_delay, MAX_RETRY_DELAY));
+            let delay = jitter(Backoff::new(self.context.timing.clearing_delay, MAX_RETRY_DELAY).after(failures));
             Clearing::Due { at: Instant::now() + delay, failures }
         });
     }

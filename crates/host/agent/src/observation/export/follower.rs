@@ -8,6 +8,8 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
 use ring_runtime::{LogLine, LogRequest, Runtime, RuntimeError, RuntimeErrorKind};
+use ring_support::jitter;
+use ring_types::Backoff;
 use ring_types::InstanceId;
 use ring_types::output::{OutputBatch, OutputKind, OutputRecord, OutputSource};
 use tokio::sync::SemaphorePermit;
@@ -17,7 +19,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::cursor::{Cursor, Joiner};
 use super::{Export, Signals};
-use crate::backoff::backoff;
 use crate::short_id::short_id;
 
 /// A batch with this many bytes gets no further record.
@@ -26,7 +27,7 @@ const BATCH_BYTES: usize = 128 << 10;
 const RESERVED_BYTES: u32 = 256 << 10;
 /// Longest wait for further lines of a batch.
 const FILL_TIME: Duration = Duration::from_millis(25);
-const RETRY_DELAY: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
+const RETRY_DELAY: Backoff = Backoff::millis(500, 30_000);
 
 type Lines = BoxStream<'static, Result<LogLine, RuntimeError>>;
 
@@ -156,7 +157,7 @@ impl Follower {
         if self.failures == 1 {
             tracing::warn!(instance = short_id(self.source.instance), %error, "cannot read output for the export, retrying");
         }
-        sleep(backoff(self.failures, RETRY_DELAY)).await;
+        sleep(jitter(RETRY_DELAY.after(self.failures))).await;
     }
 
     /// Sends the records after the cursor, one batch at a time. It reads nothing while a batch waits, so the files are the buffer.
