@@ -13,6 +13,7 @@ use ring_ca::pki::SecretKey;
 use ring_ca::webhook_secrets::open;
 use ring_controller::{Deliverer, DeliveryAttempt, DeliveryError};
 use ring_state::{State, Webhook};
+use ring_types::root_cause;
 use ring_types::{Span, WebhookFormat};
 use rustls::ClientConfig;
 use serde_json::Value;
@@ -195,15 +196,6 @@ fn explain_untrusted(failure: &TlsFailure) -> String {
         TlsFailure::NotYet => "its certificate is not valid yet".to_owned(),
         other => other.to_string(),
     }
-}
-
-/// Returns the innermost error, which contains the cause.
-fn root_cause(error: &reqwest::Error) -> String {
-    let mut inner: &dyn Error = error;
-    while let Some(source) = inner.source() {
-        inner = source;
-    }
-    inner.to_string()
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use http::{HeaderMap, StatusCode};
 use prost::Message;
 use reqwest::Url;
 use ring_api::tls::{self, TlsFailure};
+use ring_types::root_cause;
 
 /// Largest response body, in bytes.
 pub(crate) const MAX_BODY: usize = 64 << 10;
@@ -71,7 +72,7 @@ pub(crate) struct Failure {
 
 impl Failure {
     /// Uses only the root cause, because the outer error contains the URL.
-    pub(crate) fn of_connection(mut error: &(dyn std::error::Error + 'static)) -> Self {
+    pub(crate) fn of_connection(error: &(dyn std::error::Error + 'static)) -> Self {
         if tls::failure(error) == Some(TlsFailure::Plain) {
             return Self::new(
                 "the collector does not use TLS: enable it there, or start the endpoint with http://".to_owned(),
@@ -79,10 +80,7 @@ impl Failure {
                 None,
             );
         }
-        while let Some(source) = error.source() {
-            error = source;
-        }
-        Self::new(error.to_string(), true, None)
+        Self::new(root_cause(error), true, None)
     }
 
     pub(crate) fn of_http(status: StatusCode, headers: &HeaderMap, now: SystemTime) -> Self {

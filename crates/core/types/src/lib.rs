@@ -57,6 +57,8 @@ pub use validate::{check, validate};
 pub use values::backoff::Backoff;
 pub use values::calendar::{Calendar, CalendarError};
 pub use values::error_text::without_error_number;
+#[doc(hidden)]
+pub use values::error_text::{causes, root_cause, with_causes};
 pub use values::id::*;
 pub use values::name::{Name, NameError, invisible};
 #[doc(hidden)]

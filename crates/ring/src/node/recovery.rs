@@ -17,7 +17,6 @@ use ring_types::Timestamp;
 
 use super::leftovers::unsupervised_processes;
 use super::options::{prepared_key, settings as node_settings};
-use super::reset::with_source;
 use super::stored_snapshot::{self, download};
 
 const REJOIN_CONTROL_NODES: &str = "They can join again with their data: ring cluster token create --role control --replace NODE";
@@ -49,7 +48,7 @@ fn failure(error: &NodeError) -> Failure {
         }
         _ => None,
     };
-    (with_source(error), hint)
+    (ring_types::with_causes(error), hint)
 }
 
 /// Checks a snapshot and shows its properties.

@@ -27,7 +27,7 @@ pub(super) fn run(settings: &NodeSettings, args: &ResetPassword) -> ExitCode {
         Ok(generated) => print_result(&args.username, generated.as_ref().map(|password| password.as_str())),
         Err(error) => {
             let (hint, exit) = advice(&error);
-            print_error_message(&with_source(&error), hint, exit)
+            print_error_message(&ring_types::with_causes(&error), hint, exit)
         }
     }
 }
@@ -44,19 +44,6 @@ fn print_result(username: &str, generated: Option<&str>) -> ExitCode {
             print_error_message(&error.to_string(), Some("run the command again to get another password"), Exit::General)
         }
     }
-}
-
-pub(super) fn with_source(error: &NodeError) -> String {
-    let mut text = error.to_string();
-    let mut source = std::error::Error::source(error);
-    while let Some(cause) = source {
-        let cause_text = cause.to_string();
-        if !text.contains(&cause_text) {
-            text = format!("{text}: {cause_text}");
-        }
-        source = cause.source();
-    }
-    text
 }
 
 /// The next step and the exit code.

@@ -1,7 +1,6 @@
 //! The connection to the engine: opened on first use, reopened after a failure, with a timeout for every request.
 
 use std::future::Future;
-use std::iter::successors;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -212,8 +211,7 @@ pub(crate) fn error_message(error: &Error) -> String {
 
 /// The innermost cause of a connection error. The outer errors only name parts of the client library.
 fn cause(error: &dyn std::error::Error) -> String {
-    let innermost = successors(Some(error), |error| error.source()).last().unwrap_or(error).to_string();
-    ring_types::without_error_number(&innermost).to_owned()
+    ring_types::without_error_number(&ring_types::root_cause(error)).to_owned()
 }
 
 /// Whether the connection or the engine failed. False for errors that the engine returned itself.

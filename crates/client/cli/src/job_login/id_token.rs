@@ -6,6 +6,7 @@ use reqwest::StatusCode;
 use ring_api::client::ClientError;
 use ring_api::errors::ErrorCode;
 use ring_api::problem::Problem;
+use ring_types::root_cause;
 use serde::Deserialize;
 use url::Url;
 
@@ -85,8 +86,7 @@ impl IdTokenSource {
                 Ok(id_token) => return Ok(id_token),
                 Err(error) => error.without_url(),
             };
-            let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |cause| cause.source());
-            let detail = format!("the runner gives no ID token: {}", causes.last().unwrap_or(&error));
+            let detail = format!("the runner gives no ID token: {}", root_cause(&error));
             if error.status().is_some_and(|status| status.is_client_error() && status != StatusCode::TOO_MANY_REQUESTS) {
                 return Err(problem(ErrorCode::WrongLogin, detail, PERMISSION));
             }

@@ -8,6 +8,7 @@ use ring_api::is_loopback;
 use ring_api::tls::{self, System, TlsFailure, Verifier, authorities};
 use ring_state::TrustedIssuer;
 use ring_types::without_error_number;
+use ring_types::{causes, root_cause};
 use serde::Deserialize;
 use url::Url;
 
@@ -108,11 +109,9 @@ fn cause(error: &reqwest::Error) -> String {
         Some(failure) => failure.to_string(),
         None if error.is_timeout() => "no answer in time".to_owned(),
         None => {
-            let causes = std::iter::successors(Some(error as &dyn std::error::Error), |cause| cause.source());
-            let mut texts: Vec<_> = causes.map(ToString::to_string).collect();
             // reqwest reveals the failure of a proxy only in this text.
-            let is_proxy = texts.iter().any(|text| text.starts_with("tunnel error"));
-            let last = without_error_number(&texts.pop().unwrap_or_default()).to_owned();
+            let is_proxy = causes(error).any(|cause| cause.to_string().starts_with("tunnel error"));
+            let last = without_error_number(&root_cause(error)).to_owned();
             if is_proxy {
                 format!("the proxy in HTTPS_PROXY gives no connection ({last}); NO_PROXY lists the exceptions")
             } else {

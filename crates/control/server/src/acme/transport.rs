@@ -107,11 +107,7 @@ async fn send(client: Client, request: Request<BodyWrapper<Bytes>>) -> Result<By
 }
 
 fn root_cause(error: reqwest::Error) -> Failure {
-    let mut inner: &dyn std::error::Error = &error;
-    while let Some(source) = inner.source() {
-        inner = source;
-    }
-    Failure::unusable_service(inner)
+    Failure::unusable_service(ring_types::root_cause(&error))
 }
 
 /// Turns error responses into a [`Failure`], because instant-acme drops their status and `Retry-After`.

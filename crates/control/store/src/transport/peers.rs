@@ -1,7 +1,6 @@
 //! Connections to other members. Each purpose has its own channel, so that heartbeats never wait for snapshots.
 
 use std::collections::HashMap;
-use std::error::Error;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -218,20 +217,9 @@ impl Peers {
 
 /// Whether a failed request has certainly not reached the other member.
 pub(crate) fn was_not_received(status: &Status) -> bool {
-    if status.code() == Code::FailedPrecondition {
-        return true;
-    }
-    let mut source = Error::source(status);
-    while let Some(error) = source {
-        let kind = error.downcast_ref::<io::Error>().map(io::Error::kind);
-        let refused = matches!(
-            kind,
-            Some(io::ErrorKind::ConnectionRefused | io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable)
-        );
-        if refused || error.downcast_ref::<ConnectError>().is_some() {
-            return true;
-        }
-        source = error.source();
-    }
-    false
+    use io::ErrorKind::{ConnectionRefused, HostUnreachable, NetworkUnreachable};
+    use ring_types::causes;
+    let is_refusal = |error: &io::Error| matches!(error.kind(), ConnectionRefused | HostUnreachable | NetworkUnreachable);
+    status.code() == Code::FailedPrecondition
+        || causes(status).any(|error| error.is::<ConnectError>() || error.downcast_ref().is_some_and(is_refusal))
 }

@@ -1,5 +1,6 @@
 //! Errors of the REST client.
 
+use ring_types::causes;
 use ring_types::without_error_number;
 
 use crate::errors::ErrorCode;
@@ -90,11 +91,10 @@ pub(super) fn reason(error: &(dyn std::error::Error + 'static)) -> String {
     use std::io::ErrorKind::{
         BrokenPipe, ConnectionAborted, ConnectionRefused, ConnectionReset, HostUnreachable, NetworkUnreachable, TimedOut,
     };
-    let causes = || std::iter::successors(Some(error), |cause| cause.source());
-    if causes().any(|cause| cause.to_string().contains("dns error")) {
+    if causes(error).any(|cause| cause.to_string().contains("dns error")) {
         return "unknown host name".to_owned();
     }
-    let known = causes().filter_map(innermost).find_map(|cause| {
+    let known = causes(error).filter_map(innermost).find_map(|cause| {
         Some(match cause.kind() {
             ConnectionRefused => "connection refused",
             ConnectionReset | ConnectionAborted | BrokenPipe => "the connection was closed",
@@ -104,7 +104,7 @@ pub(super) fn reason(error: &(dyn std::error::Error + 'static)) -> String {
         })
     });
     // The errors above the last cause only repeat the address.
-    known.map_or_else(|| causes().last().map(error_text).unwrap_or_default(), str::to_owned)
+    known.map_or_else(|| causes(error).last().map(error_text).unwrap_or_default(), str::to_owned)
 }
 
 /// The system error in an I/O error. `source()` does not return it.
@@ -119,20 +119,6 @@ fn innermost<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a std
 /// The text of an error without the error number of the operating system.
 fn error_text(error: &dyn std::error::Error) -> String {
     without_error_number(&error.to_string()).to_owned()
-}
-
-/// An error and its causes in one line.
-pub(super) fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error_text(error);
-    let mut source = error.source();
-    while let Some(cause) = source {
-        let more = error_text(cause);
-        if !text.contains(&more) {
-            text = format!("{text}: {more}");
-        }
-        source = cause.source();
-    }
-    text
 }
 
 #[cfg(test)]
@@ -153,6 +139,6 @@ mod tests {
             assert_eq!(reason(&Error::from_raw_os_error(errno)), text);
         }
         assert_eq!(reason(&Error::other(Error::from(ErrorKind::ConnectionRefused))), "connection refused");
-        assert_eq!(chain(&Error::from_raw_os_error(24)), "Too many open files");
+        assert_eq!(ring_types::with_causes(&Error::from_raw_os_error(24)), "Too many open files");
     }
 }

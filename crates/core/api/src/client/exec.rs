@@ -15,7 +15,7 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::handshake::{client::generate_key, derive_accept_key};
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
-use super::error::{ClientError, chain};
+use super::error::ClientError;
 use super::send::{AttemptError, Request, check_status, connection_error};
 use super::{Client, build_http, http_builder};
 use crate::errors::ErrorCode;
@@ -70,7 +70,7 @@ impl ExecReceiver {
                 },
                 Ok(Message::Close(_)) => return Err(broken("the server closed the connection")),
                 Ok(_) => {}
-                Err(error) => return Err(broken(&chain(&error))),
+                Err(error) => return Err(broken(&ring_types::with_causes(&error))),
             }
         }
     }
@@ -89,7 +89,8 @@ impl ExecSender {
     pub async fn send(&mut self, frame: Frame) -> Result<(), ClientError> {
         let sent = timeout(SEND_TIMEOUT, self.sink.send(Message::Binary(frame.encode()))).await;
         let broken = |reason: String| ClientError::Broken { host: self.host.clone(), reason };
-        sent.map_err(|_| broken("the server accepts no data".to_owned()))?.map_err(|error| broken(chain(&error)))
+        sent.map_err(|_| broken("the server accepts no data".to_owned()))?
+            .map_err(|error| broken(ring_types::with_causes(&error)))
     }
 
     /// Starts the closing handshake.
@@ -147,7 +148,7 @@ impl Client {
         let response = match sent {
             Ok(Ok(response)) => prevent_retry(check_status(&host, response).await)?,
             Ok(Err(error)) if error.is_connect() => return Err(connection_error(&host, &error)),
-            Ok(Err(error)) => return Err(broken(chain(&error))),
+            Ok(Err(error)) => return Err(broken(ring_types::with_causes(&error))),
             Err(_) => return Err(broken("no answer in time".to_owned())),
         };
         let of_header = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
@@ -157,7 +158,7 @@ impl Client {
             let reason = format!("{} instead of the protocol {PROTOCOL}", response.status());
             return Err(AttemptError::Final(ClientError::Unexpected { host, reason }));
         }
-        let upgraded = response.upgrade().await.map_err(|error| broken(chain(&error)))?;
+        let upgraded = response.upgrade().await.map_err(|error| broken(ring_types::with_causes(&error)))?;
         let config = WebSocketConfig::default().max_message_size(Some(LONGEST)).max_frame_size(Some(LONGEST));
         let socket = WebSocketStream::from_raw_socket(upgraded, Role::Client, Some(config)).await;
         let (sink, stream) = socket.split();

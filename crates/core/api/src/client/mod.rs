@@ -55,6 +55,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ring_types::Name;
+
 use tls::TlsSettings;
 
 /// The former name of [`ClientTimeouts`].
@@ -201,5 +202,5 @@ fn http_builder(timeout: ClientTimeouts) -> reqwest::ClientBuilder {
 }
 
 fn build_http(builder: reqwest::ClientBuilder) -> Result<reqwest::Client, ClientError> {
-    builder.build().map_err(|error| ClientError::Setup(error::chain(&error)))
+    builder.build().map_err(|error| ClientError::Setup(ring_types::with_causes(&error)))
 }

@@ -5,7 +5,7 @@ use reqwest::header::{self, HeaderMap};
 use reqwest::{Method, Response};
 use tokio::time::timeout;
 
-use super::error::{ClientError, Failure, chain};
+use super::error::{ClientError, Failure};
 use super::exec::prevent_retry;
 use super::send::{AttemptError, Request, check_status, connection_error};
 use super::{Client, build_http, http_builder};
@@ -65,7 +65,7 @@ impl Relay {
             Ok(Ok(response)) if is_upgrade => return prevent_retry(check_status(&host, response).await),
             Ok(Ok(response)) => return check_status(&host, response).await,
             Ok(Err(error)) if error.is_connect() || !is_upgrade => return Err(connection_error(&host, &error)),
-            Ok(Err(error)) => chain(&error),
+            Ok(Err(error)) => ring_types::with_causes(&error),
             Err(_) => "no answer in time".to_owned(),
         };
         if is_upgrade {

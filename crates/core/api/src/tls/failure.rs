@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use ring_types::causes;
 use rustls::{CertificateError, Error, OtherError};
 
 /// Why a TLS connection failed.
@@ -57,14 +58,7 @@ pub fn is_untrusted_chain(error: &Error) -> bool {
 
 /// The TLS failure in an error and its sources. `None` if TLS is not the cause.
 pub fn failure(error: &(dyn std::error::Error + 'static)) -> Option<TlsFailure> {
-    let mut source = Some(error);
-    while let Some(one) = source {
-        if let Some(found) = find_tls_error(one) {
-            return Some(to_failure(found));
-        }
-        source = one.source();
-    }
-    None
+    causes(error).find_map(find_tls_error).map(to_failure)
 }
 
 /// `source()` of an I/O error does not return the error that it wraps.

@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
+use ring_types::causes;
 use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -120,14 +121,8 @@ where
 
 /// Extracts the error of the connector, which the transport has wrapped.
 fn dial_error(address: &str, error: &tonic::transport::Error) -> DialError {
-    let mut source: Option<&(dyn std::error::Error + 'static)> = Some(error);
-    while let Some(one) = source {
-        if let Some(ours) = one.downcast_ref::<DialError>() {
-            return ours.clone();
-        }
-        source = one.source();
-    }
-    DialError::Unreachable { address: address.to_owned(), why: error.to_string() }
+    let ours = causes(error).find_map(|one| one.downcast_ref::<DialError>()).cloned();
+    ours.unwrap_or_else(|| DialError::Unreachable { address: address.to_owned(), why: error.to_string() })
 }
 
 async fn open(address: Arc<str>, config: ClientConfig) -> Result<TrustedStream, DialError> {

@@ -1,7 +1,5 @@
 //! Decides whether a failed request is repeated, and explains the failure.
 
-use std::iter::successors;
-
 use bytes::Bytes;
 use hyper::Response;
 use ring_api::tls::{self, TlsFailure};
@@ -151,7 +149,7 @@ impl Account {
 }
 
 fn causes(failure: &Failure) -> impl Iterator<Item = &(dyn std::error::Error + 'static)> {
-    successors(Some(&**failure as &dyn std::error::Error), |cause| cause.source())
+    ring_types::causes(&**failure)
 }
 
 fn is_connect(failure: &Failure) -> bool {

@@ -12,6 +12,7 @@ use oci_client::{Client, Reference, RegistryOperation};
 use ring_runtime::registry::{Login, LoginSecret, PullError, login_message};
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
 use ring_types::StartFailure;
+use ring_types::with_causes;
 use tokio::fs::File;
 use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
@@ -81,7 +82,7 @@ impl RemoteImage {
             ..ClientConfig::default()
         };
         let client = Client::try_from(config).map_err(|error| {
-            let text = error_chain(&error);
+            let text = with_causes(&error);
             let message = format!(
                 "image '{image}': cannot connect to registries: {text}; install the public certificate authorities \
                  (Debian package ca-certificates)"
@@ -118,9 +119,9 @@ impl RemoteImage {
         let answer = match self.client.auth(&self.reference, &self.auth, RegistryOperation::Pull).await {
             Ok(_) => return Ok(()),
             Err(OciDistributionError::AuthenticationFailure(_)) => {
-                token::token_status(self.scheme, &self.reference, &self.auth).await.map_err(|error| error_chain(&error))
+                token::token_status(self.scheme, &self.reference, &self.auth).await.map_err(|error| with_causes(&error))
             }
-            Err(error) => Err(error_chain(&error)),
+            Err(error) => Err(with_causes(&error)),
         };
         Err(match answer {
             Ok(Some(status)) if matches!(status.as_u16(), 401 | 403) => self.rejection(ReplyKind::Denied, ""),
@@ -188,7 +189,7 @@ impl RemoteImage {
     }
 
     fn registry_error(&self, error: &OciDistributionError) -> PullError {
-        self.rejection(classify(error), &error_chain(error))
+        self.rejection(classify(error), &with_causes(error))
     }
 
     /// Creates the error for users. `detail` is the text of the registry or the client library.
@@ -204,19 +205,6 @@ impl RemoteImage {
         let by_registry = answer != ReplyKind::Unavailable;
         PullError { error: RuntimeError::new(RuntimeErrorKind::Start(cause), message), by_registry }
     }
-}
-
-/// Returns an error with all its causes, because the first one alone is often vague.
-fn error_chain(error: &dyn std::error::Error) -> String {
-    let (mut text, mut cause) = (error.to_string(), error.source());
-    while let Some(next) = cause {
-        let message = next.to_string();
-        if !text.contains(&message) {
-            text = format!("{text}: {message}");
-        }
-        cause = next.source();
-    }
-    text
 }
 
 /// Returns whether the registry is on this host. Such a connection cannot be intercepted.

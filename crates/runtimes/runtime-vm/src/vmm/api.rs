@@ -11,6 +11,7 @@ use hyper::body::Bytes;
 use hyper::client::conn::http1;
 use hyper::{Method, Request, StatusCode, header};
 use hyper_util::rt::TokioIo;
+use ring_types::with_causes;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -139,7 +140,7 @@ impl VmmApi {
 
     /// Each request has its own connection, so that an abandoned request cannot affect the next one.
     async fn send(&self, call: &'static str, method: Method, body: Option<&Value>) -> Result<Bytes, VmmApiError> {
-        let unreachable = |error: &dyn std::error::Error| VmmApiError::Unreachable { call, cause: error_chain(error) };
+        let unreachable = |error: &dyn std::error::Error| VmmApiError::Unreachable { call, cause: with_causes(error) };
         let stream = UnixStream::connect(&self.socket).await.map_err(|error| unreachable(&error))?;
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(|error| unreachable(&error))?;
         let request = request(call, method, body)?;
@@ -174,11 +175,6 @@ fn check_status(call: &'static str, status: StatusCode, body: Bytes) -> Result<B
     let message = serde_json::from_slice::<Vec<String>>(&body).map(|all| all.join(": "));
     let message = message.unwrap_or_else(|_| String::from_utf8_lossy(&body).trim().to_owned());
     Err(VmmApiError::Refused { call, message: if message.is_empty() { status.to_string() } else { message } })
-}
-
-fn error_chain(error: &dyn std::error::Error) -> String {
-    let causes = std::iter::successors(Some(error), |error| error.source());
-    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }
 
 #[cfg(test)]

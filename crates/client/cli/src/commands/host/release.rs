@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
 use base64::Engine as _;
+use ring_types::root_cause;
 use sha2::{Digest as _, Sha256};
 
 use crate::env::env_var;
@@ -90,9 +91,5 @@ async fn fetch(place: &str, name: &str) -> Result<Vec<u8>, CliError> {
         let client = reqwest::Client::builder().connect_timeout(SILENCE_LIMIT).read_timeout(SILENCE_LIMIT).build()?;
         client.get(format!("{place}/{name}")).send().await?.error_for_status()?.bytes().await
     };
-    download.await.map(Vec::from).map_err(|error| {
-        let error = error.without_url();
-        let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |one| one.source());
-        failed(causes.last().map(ToString::to_string).unwrap_or_default())
-    })
+    download.await.map(Vec::from).map_err(|error| failed(root_cause(&error.without_url())))
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ring_ca::pki::PkiError;
+use ring_types::with_causes;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_util::sync::CancellationToken;
@@ -78,15 +79,10 @@ pub(crate) async fn reload_certificate(tls: Arc<ApiTls>, files: CertificateFiles
             Err(error) => tracing::warn!(
                 "cannot use the new certificate in {}; keeping the old one: {}",
                 files.certificate.display(),
-                reason(&error)
+                with_causes(&error)
             ),
         }
     }
-}
-
-fn reason(error: &PkiError) -> String {
-    use std::error::Error as _;
-    error.source().map_or_else(|| error.to_string(), |source| format!("{error}: {source}"))
 }
 
 #[cfg(test)]
