@@ -1,21 +1,21 @@
 //! Sends a request to a webhook in its format.
 
-use std::error::Error;
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use async_trait::async_trait;
 use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
-use reqwest::redirect::Policy;
 use reqwest::{Client, RequestBuilder, Response, StatusCode};
-use ring_api::tls::{self, System, TlsFailure, Verifier};
+use ring_api::client::{Route, http_client};
+use ring_api::tls::client_config;
+use ring_api::tls::{self, System, TlsFailure};
 use ring_ca::pki::SecretKey;
 use ring_ca::webhook_secrets::open;
 use ring_controller::{Deliverer, DeliveryAttempt, DeliveryError};
 use ring_state::{State, Webhook};
 use ring_types::root_cause;
 use ring_types::{Span, WebhookFormat};
-use rustls::ClientConfig;
+use rustls::crypto::CryptoProvider;
 use serde_json::Value;
 use url::Url;
 
@@ -46,15 +46,12 @@ impl HttpDeliverer {
 
     pub(super) fn with_resolver(names: Arc<dyn Resolver>, secret: SecretKey, options: WebhookOptions) -> Self {
         let guarded = Arc::new(GuardedResolver { resolver: names, allow_local: options.allow_local });
-        let client = Client::builder()
+        // A proxy would connect in place of this process, without the check of the address.
+        let client = http_client(Route::Direct)
             .dns_resolver(guarded)
-            // A proxy would connect in place of this process, without the check of the address.
-            .no_proxy()
-            .tls_backend_preconfigured(tls(&options))
-            .redirect(Policy::none())
+            .tls_backend_preconfigured(client_config(|provider| trusted(&options, provider)))
             .timeout(options.timeout)
             .pool_max_idle_per_host(1)
-            .user_agent(concat!("ring/", env!("CARGO_PKG_VERSION")))
             .build();
         Self { client: client.map_err(|error| root_cause(&error)), secret, options }
     }
@@ -170,19 +167,13 @@ fn retry_after(text: &str, now: SystemTime) -> Option<Span> {
     Some(Span(u64::try_from(left.as_millis()).unwrap_or(u64::MAX)))
 }
 
-/// Builds the TLS configuration. It trusts the certificate authorities of this host and those in the configuration.
-fn tls(options: &WebhookOptions) -> ClientConfig {
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let system = System::new(&options.authorities, &provider);
+/// The certificate authorities of this host and those in the configuration.
+fn trusted(options: &WebhookOptions, provider: &Arc<CryptoProvider>) -> System {
+    let system = System::new(&options.authorities, provider);
     if !system.believes_somebody() {
         tracing::warn!("this host trusts no certificate authority; deliveries to https addresses will fail");
     }
-    ClientConfig::builder_with_provider(provider.clone())
-        .with_safe_default_protocol_versions()
-        .unwrap_or_else(|_| unreachable!("the provider supports the default TLS versions"))
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Verifier::new(system, &provider)))
-        .with_no_client_auth()
+    system
 }
 
 /// Explains why the certificate of a receiver is not trusted.

@@ -1,6 +1,7 @@
 //! Small mechanisms that many crates need, and that are not pure enough for `ring-types`.
 
 pub mod files;
+pub mod http1;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

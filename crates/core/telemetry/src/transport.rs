@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
-use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use flate2::Compression;
@@ -11,7 +10,9 @@ use http::header::{CONTENT_TYPE, TE};
 use http_body_util::{BodyExt, Collected, Limited};
 use prost::Message;
 use reqwest::Client;
-use ring_api::tls::{System, Verifier};
+use ring_api::client::{Route, http_client};
+use ring_api::tls::System;
+use ring_api::tls::client_config;
 
 use crate::otlp::common::v1::InstrumentationScope;
 use crate::otlp::resource::v1::Resource;
@@ -59,20 +60,8 @@ pub(crate) struct Transport {
 
 impl Transport {
     pub(crate) fn new(settings: Settings) -> Result<Self, String> {
-        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let verifier = Verifier::new(System::new(&settings.authorities, &provider), &provider);
-        let mut tls = rustls::ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(verifier))
-            .with_no_client_auth();
-        let mut builder = Client::builder()
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none())
-            .timeout(settings.timeout)
-            .user_agent(format!("ring/{VERSION}"))
-            .default_headers(settings.headers.clone());
+        let mut tls = client_config(|provider| System::new(&settings.authorities, provider));
+        let mut builder = http_client(Route::Direct).timeout(settings.timeout).default_headers(settings.headers.clone());
         if settings.is_grpc {
             tls.alpn_protocols = vec![b"h2".to_vec()];
             // Without pings, all retries would use a dead connection.

@@ -3,11 +3,10 @@
 use bollard::errors::Error;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http1;
 use hyper::header::{CONTENT_TYPE, HOST};
 use hyper::http::request::Builder;
 use hyper::{Method, Request, Response, body::Incoming};
-use hyper_util::rt::TokioIo;
+use ring_support::http1;
 use tokio::net::{TcpStream, UnixStream};
 use tokio_util::either::Either;
 
@@ -33,11 +32,8 @@ pub(crate) async fn send(address: &str, request: Builder, body: String) -> Resul
 }
 
 pub(crate) async fn send_on((stream, host): (Socket, &str), request: Builder, body: String) -> Result<Response<Incoming>, Error> {
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    // The task ends when the response is dropped.
-    tokio::spawn(connection.with_upgrades());
     let request = request.header(HOST, host).header(CONTENT_TYPE, "application/json").body(Full::new(Bytes::from(body)))?;
-    let response = sender.send_request(request).await?;
+    let response = http1::send(stream, request).await?;
     let status_code = response.status().as_u16();
     if status_code < 400 {
         return Ok(response);

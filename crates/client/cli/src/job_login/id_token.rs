@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use reqwest::StatusCode;
 use ring_api::client::ClientError;
+use ring_api::client::{Route, http_client};
 use ring_api::errors::ErrorCode;
 use ring_api::problem::Problem;
 use ring_types::root_cause;
@@ -101,9 +102,8 @@ async fn ask_runner(url: &Url, token: &str) -> reqwest::Result<String> {
     struct Reply {
         value: String,
     }
-    let builder = reqwest::Client::builder().timeout(RUNNER_TIMEOUT).redirect(reqwest::redirect::Policy::none());
     // A proxy would read both tokens of a request without TLS.
-    let builder = if url.scheme() == "http" { builder.no_proxy() } else { builder };
-    let client = builder.user_agent(concat!("ring/", env!("CARGO_PKG_VERSION"))).build()?;
+    let route = if url.scheme() == "http" { Route::Direct } else { Route::Environment };
+    let client = http_client(route).timeout(RUNNER_TIMEOUT).build()?;
     Ok(client.get(url.clone()).bearer_auth(token).send().await?.error_for_status()?.json::<Reply>().await?.value)
 }

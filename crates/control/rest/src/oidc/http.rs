@@ -1,11 +1,12 @@
 //! Requests to an issuer: with TLS, limits and no redirects.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use reqwest::{Client, RequestBuilder, StatusCode};
+use ring_api::client::{Route, http_client};
 use ring_api::is_loopback;
-use ring_api::tls::{self, System, TlsFailure, Verifier, authorities};
+use ring_api::tls::client_config;
+use ring_api::tls::{self, System, TlsFailure, authorities};
 use ring_state::TrustedIssuer;
 use ring_types::without_error_number;
 use ring_types::{causes, root_cause};
@@ -45,19 +46,13 @@ impl Http {
     /// The client obeys `HTTPS_PROXY` and `NO_PROXY`, except for an issuer on this host.
     pub(crate) fn new(issuer: &TrustedIssuer) -> Result<Self, String> {
         let roots = issuer.ca.as_ref().map(|pem| authorities(pem.as_bytes())).transpose().map_err(|error| error.to_string())?;
-        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let verifier = Arc::new(Verifier::new(System::new(&roots.unwrap_or_default(), &provider), &provider));
-        let tls = rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-        let tls = tls.map_err(|error| error.to_string())?.dangerous().with_custom_certificate_verifier(verifier);
-        let builder = Client::builder()
-            .tls_backend_preconfigured(tls.with_no_client_auth())
-            .redirect(reqwest::redirect::Policy::none())
+        let is_local = Url::parse(&issuer.url).is_ok_and(|url| is_loopback(&url));
+        let builder = http_client(if is_local { Route::Direct } else { Route::Environment })
+            .tls_backend_preconfigured(client_config(|provider| System::new(&roots.unwrap_or_default(), provider)))
             .timeout(TIMEOUT)
             // Requests are rare, and a code is lost on a connection that the issuer has just closed.
-            .pool_max_idle_per_host(0)
-            .user_agent(concat!("ring/", env!("CARGO_PKG_VERSION")));
-        let is_local = Url::parse(&issuer.url).is_ok_and(|url| is_loopback(&url));
-        let client = if is_local { builder.no_proxy() } else { builder }.build().map_err(|error| error.to_string())?;
+            .pool_max_idle_per_host(0);
+        let client = builder.build().map_err(|error| error.to_string())?;
         Ok(Self { client, is_local })
     }
 

@@ -154,6 +154,6 @@ pub(crate) fn target(from: &Url, location: Option<&str>, ports: Ports) -> Result
 async fn get(url: &Url, addresses: &[IpAddr]) -> Option<Response> {
     // The client gets the addresses, so that no second lookup can lead to an unchecked one.
     let addresses: Vec<_> = addresses.iter().map(|ip| SocketAddr::new(*ip, 0)).collect();
-    let client = builder(|_| AnyCertificate).ok()?.resolve_to_addrs(url.domain()?, &addresses).build().ok()?;
+    let client = builder(|_| AnyCertificate).resolve_to_addrs(url.domain()?, &addresses).build().ok()?;
     client.get(url.clone()).header(CONNECTION, "close").timeout(REQUEST_TIMEOUT).send().await.ok()
 }

@@ -11,7 +11,9 @@ use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body_util::{BodyExt, Full};
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient, Problem};
 use reqwest::{Client, ClientBuilder};
-use ring_api::tls::{CertificatePolicy, System, Verifier, authorities};
+use ring_api::client::{Route, http_client};
+use ring_api::tls::client_config;
+use ring_api::tls::{CertificatePolicy, System, authorities};
 use ring_types::Span;
 use rustls::crypto::CryptoProvider;
 
@@ -45,27 +47,15 @@ pub(crate) fn last_retry_after() -> Option<Span> {
 pub(crate) fn client(acme_ca: Option<&str>) -> Result<Client, Failure> {
     let roots = acme_ca.map(|pem| authorities(pem.as_bytes())).transpose();
     let roots = roots.map_err(|error| Failure::unusable_service(format!("acme_ca: {error}")))?.unwrap_or_default();
-    builder(|provider| System::new(&roots, provider))?.build().map_err(Failure::internal)
+    builder(|provider| System::new(&roots, provider)).build().map_err(Failure::internal)
 }
 
 /// Prepares a client that uses no proxy and no redirects.
-pub(crate) fn builder<P: CertificatePolicy + 'static>(
-    policy: impl FnOnce(&Arc<CryptoProvider>) -> P,
-) -> Result<ClientBuilder, Failure> {
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let tls = rustls::ClientConfig::builder_with_provider(provider.clone())
-        .with_safe_default_protocol_versions()
-        .map_err(Failure::internal)?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Verifier::new(policy(&provider), &provider)))
-        .with_no_client_auth();
-    Ok(Client::builder()
-        .tls_backend_preconfigured(tls)
-        .no_proxy()
-        .redirect(reqwest::redirect::Policy::none())
+pub(crate) fn builder<P: CertificatePolicy + 'static>(policy: impl FnOnce(&Arc<CryptoProvider>) -> P) -> ClientBuilder {
+    http_client(Route::Direct)
+        .tls_backend_preconfigured(client_config(policy))
         .connect_timeout(CONNECT_TIMEOUT)
         .timeout(REQUEST_TIMEOUT)
-        .user_agent(concat!("ring/", env!("CARGO_PKG_VERSION"))))
 }
 
 /// Reads a body. None means that it has more than `limit` bytes.

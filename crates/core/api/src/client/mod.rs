@@ -11,6 +11,7 @@ mod error;
 mod exec;
 mod forward;
 mod hosts;
+mod http;
 mod images;
 mod ingress;
 mod jobs;
@@ -35,6 +36,8 @@ mod trust;
 mod volumes;
 mod webhooks;
 
+#[doc(hidden)]
+pub use self::http::{Route, http_client};
 pub use download::Download;
 pub use error::{ClientError, Failure};
 pub use exec::{ExecReceiver, ExecSender, ExecSession};
@@ -194,11 +197,7 @@ fn is_header_value(token: &str) -> bool {
 
 /// The HTTP settings of all requests.
 fn http_builder(timeout: ClientTimeouts) -> reqwest::ClientBuilder {
-    reqwest::Client::builder()
-        .connect_timeout(timeout.connect)
-        .redirect(reqwest::redirect::Policy::none())
-        .proxy(reqwest::Proxy::custom(|url| proxy::Proxy::for_url(url).map(proxy::Proxy::into_url)))
-        .user_agent(concat!("ring/", env!("CARGO_PKG_VERSION")))
+    http_client(Route::Environment).connect_timeout(timeout.connect)
 }
 
 fn build_http(builder: reqwest::ClientBuilder) -> Result<reqwest::Client, ClientError> {

@@ -17,4 +17,4 @@ pub use system::{NoAuthority, System, authorities};
 pub use verifier::CertificatePolicy as Judge;
 #[allow(deprecated)]
 pub use verifier::Shown;
-pub use verifier::{CertificatePolicy, PresentedChain, Verifier};
+pub use verifier::{CertificatePolicy, PresentedChain, Verifier, client_config};

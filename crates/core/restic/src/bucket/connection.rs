@@ -11,7 +11,8 @@ use http_body_util::Full;
 use hyper::Uri;
 use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use ring_api::tls::{System, Verifier, authorities};
+use ring_api::tls::client_config;
+use ring_api::tls::{System, authorities};
 use rustls::pki_types::ServerName;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -33,11 +34,7 @@ pub(super) type Client = hyper_util::client::legacy::Client<Connector, Full<Byte
 pub(super) fn tls(authority: Option<&str>) -> Result<TlsConnector> {
     let further = authority.map(|pem| authorities(pem.as_bytes())).transpose();
     let further = further.map_err(|error| Error::new(format!("{error}: correct the file of --ca-file")))?;
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let verifier = Arc::new(Verifier::new(System::new(&further.unwrap_or_default(), &provider), &provider));
-    let config = rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let config = config.map_err(Error::internal)?.dangerous().with_custom_certificate_verifier(verifier);
-    Ok(Arc::new(config.with_no_client_auth()).into())
+    Ok(Arc::new(client_config(|provider| System::new(&further.unwrap_or_default(), provider))).into())
 }
 
 /// The client uses no proxy, and follows no redirect.

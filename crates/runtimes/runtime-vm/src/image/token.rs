@@ -15,6 +15,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the status of a token request, or None if the registry needs no token. Fails if a server cannot be reached.
 pub(super) async fn token_status(scheme: &str, image: &Reference, auth: &RegistryAuth) -> reqwest::Result<Option<StatusCode>> {
+    // The request must take the way of those of `oci-client`, which has the defaults of reqwest for proxies and redirects.
     let client = Client::builder().timeout(REQUEST_TIMEOUT).user_agent(concat!("ring/", env!("CARGO_PKG_VERSION"))).build()?;
     let registry = client.get(format!("{scheme}://{}/v2/", image.resolve_registry())).send().await?;
     let challenge = registry.headers().get(WWW_AUTHENTICATE).and_then(|header| header.to_str().ok()).unwrap_or_default();

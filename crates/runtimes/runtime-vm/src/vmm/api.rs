@@ -8,9 +8,8 @@ use std::time::Duration;
 
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
-use hyper::client::conn::http1;
 use hyper::{Method, Request, StatusCode, header};
-use hyper_util::rt::TokioIo;
+use ring_support::http1;
 use ring_types::with_causes;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -142,21 +141,10 @@ impl VmmApi {
     async fn send(&self, call: &'static str, method: Method, body: Option<&Value>) -> Result<Bytes, VmmApiError> {
         let unreachable = |error: &dyn std::error::Error| VmmApiError::Unreachable { call, cause: with_causes(error) };
         let stream = UnixStream::connect(&self.socket).await.map_err(|error| unreachable(&error))?;
-        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(|error| unreachable(&error))?;
-        let request = request(call, method, body)?;
-        let request_future = async {
-            let answer = sender.send_request(request).await.map_err(|error| unreachable(&error))?;
-            let status = answer.status();
-            let body = Limited::new(answer.into_body(), MAX_REPLY).collect().await;
-            let body = body.map_err(|error| VmmApiError::InvalidReply { call, cause: error.to_string() })?.to_bytes();
-            check_status(call, status, body)
-        };
-        tokio::pin!(request_future);
-        tokio::select! {
-            answer = &mut request_future => answer,
-            // The VMM can close the connection before the reply was processed.
-            _ = connection => request_future.await,
-        }
+        let answer = http1::send(stream, request(call, method, body)?).await.map_err(|error| unreachable(&error))?;
+        let status = answer.status();
+        let body = Limited::new(answer.into_body(), MAX_REPLY).collect().await;
+        check_status(call, status, body.map_err(|error| VmmApiError::InvalidReply { call, cause: error.to_string() })?.to_bytes())
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
 use base64::Engine as _;
+use ring_api::client::{Route, http_client};
 use ring_types::root_cause;
 use sha2::{Digest as _, Sha256};
 
@@ -88,7 +89,9 @@ async fn fetch(place: &str, name: &str) -> Result<Vec<u8>, CliError> {
         return std::fs::read(Path::new(place).join(name)).map_err(|error| failed(io_message(&error)));
     }
     let download = async {
-        let client = reqwest::Client::builder().connect_timeout(SILENCE_LIMIT).read_timeout(SILENCE_LIMIT).build()?;
+        // Download servers redirect, and the checksum proves the content.
+        let client = http_client(Route::Environment).redirect(reqwest::redirect::Policy::default());
+        let client = client.connect_timeout(SILENCE_LIMIT).read_timeout(SILENCE_LIMIT).build()?;
         client.get(format!("{place}/{name}")).send().await?.error_for_status()?.bytes().await
     };
     download.await.map(Vec::from).map_err(|error| failed(root_cause(&error.without_url())))

@@ -4,11 +4,10 @@ use std::io;
 use std::path::PathBuf;
 
 use http_body_util::BodyExt;
-use hyper::client::conn::http1;
 use hyper::header::HOST;
 use hyper::{Method, Request, StatusCode};
-use hyper_util::rt::TokioIo;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use ring_support::http1;
 use tokio::net::UnixStream;
 
 #[derive(Clone, Debug)]
@@ -25,15 +24,8 @@ impl Socket {
         // A push needs a login, and this is an empty one.
         let request = Request::builder().method(method).uri(path).header(HOST, "docker").header("x-registry-auth", "e30=");
         let request = request.body(String::new()).map_err(io::Error::other)?;
-        let stream = TokioIo::new(UnixStream::connect(&self.0).await?);
-        let (mut sender, connection) = http1::handshake(stream).await.map_err(io::Error::other)?;
-        let exchange = async move {
-            let reply = sender.send_request(request).await?;
-            Ok((reply.status(), reply.into_body().collect().await?.to_bytes()))
-        };
-        // The connection ends with the sender, or when the caller drops this future. Docker then cancels its work.
-        let (reply, _): (hyper::Result<_>, _) = tokio::join!(exchange, connection);
-        match reply.map_err(io::Error::other)? {
+        let reply = http1::send(UnixStream::connect(&self.0).await?, request).await.map_err(io::Error::other)?;
+        match (reply.status(), reply.into_body().collect().await.map_err(io::Error::other)?.to_bytes()) {
             (StatusCode::NOT_FOUND, _) => Ok(None),
             (status, body) if status.is_success() => Ok(Some(body.into())),
             (status, _) => Err(io::Error::other(status.to_string())),

@@ -6,10 +6,9 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use bytes::Bytes;
 use http_body_util::Empty;
-use hyper::client::conn::http1;
 use hyper::header::{HOST, USER_AGENT};
 use hyper::{Request, StatusCode, Uri};
-use hyper_util::rt::TokioIo;
+use ring_support::http1;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
@@ -80,16 +79,7 @@ impl Target {
 type Get = Request<Empty<Bytes>>;
 
 async fn send_request(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, request: Get) -> hyper::Result<StatusCode> {
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    let (mut response_future, mut connection) = (std::pin::pin!(sender.send_request(request)), std::pin::pin!(connection));
-    tokio::select! {
-        biased;
-        response = &mut response_future => Ok(response?.status()),
-        ended = &mut connection => {
-            ended?;
-            Ok(response_future.await?.status())
-        }
-    }
+    Ok(http1::send(stream, request).await?.status())
 }
 
 #[cfg(test)]
