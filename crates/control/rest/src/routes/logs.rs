@@ -6,9 +6,9 @@ mod history;
 mod indexed;
 mod merge;
 mod namespace;
-mod partial_line;
 mod reply;
 mod search;
+mod window;
 
 use axum::extract::State as Shared;
 use axum::http::{HeaderMap, header};

@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::cursor::{Cursor, Cursors, DuplicateFilter};
-use super::merge::LogMerger;
+use super::window::Window;
 use super::{LogOrigin, expects_output, matches_instance};
 use crate::App;
 use crate::routes::sse::{EventSource, StreamItem};
@@ -41,7 +41,7 @@ pub(super) struct LogFollower {
     /// Instances with a running reader.
     reading: BTreeSet<InstanceId>,
     readers: JoinSet<InstanceId>,
-    merge: LogMerger,
+    merge: Window,
     sender: mpsc::Sender<LogEvent>,
     events: mpsc::Receiver<LogEvent>,
     gaps: VecDeque<model::LogGap>,
@@ -89,7 +89,7 @@ impl LogFollower {
             followed: BTreeSet::new(),
             reading: BTreeSet::new(),
             readers: JoinSet::new(),
-            merge: LogMerger::default(),
+            merge: Window::default(),
             sender,
             events: receiver,
             gaps: VecDeque::new(),

@@ -13,7 +13,7 @@ use ring_state::{Instance, State};
 use ring_types::{DeploymentId, InstanceState, NodeId};
 
 use super::cursor::{Cursor, Cursors, DuplicateFilter};
-use super::partial_line::PartialLine;
+use super::merge::Merge;
 use super::{LogOrigin, expects_output, matches_instance};
 use crate::App;
 use crate::routes::sse::{EventSource, StreamItem};
@@ -27,7 +27,8 @@ const ATTEMPTS: u32 = 20;
 pub(super) struct History {
     app: App,
     outputs: Vec<InstanceOutput>,
-    partial_line: PartialLine,
+    /// Has the next line of each output, by its position.
+    merge: Merge<usize, ()>,
 }
 
 /// The output of one instance.
@@ -40,7 +41,6 @@ struct InstanceOutput {
     cursor: Cursor,
     skip: DuplicateFilter,
     stream: Option<LogStream>,
-    next: Option<LogLine>,
 }
 
 impl History {
@@ -56,12 +56,22 @@ impl History {
         let ran = |i: &&Arc<Instance>| i.state >= InstanceState::Starting && i.state < InstanceState::Removed;
         let instances = state.instances_of(id).filter(named).filter(ran);
         let start = |i: &Arc<Instance>| seen.and_then(|seen| seen.start(i.id)).unwrap_or_default();
-        let mut outputs: Vec<_> = instances.map(|i| InstanceOutput::new(state, i, query, start(i))).collect();
-        let opened = futures::future::join_all(outputs.iter_mut().map(|output| output.advance(app))).await;
-        let failed = outputs.iter().zip(opened).filter_map(|(output, result)| Some(output.origin.gap(&result.err()?)));
-        let gaps = failed.collect();
-        outputs.retain(|output| output.next.is_some());
-        (Self { app: app.clone(), outputs, partial_line: PartialLine::default() }, gaps)
+        let open: Vec<_> = instances.map(|i| InstanceOutput::new(state, i, query, start(i))).collect();
+        let opened =
+            futures::future::join_all(open.into_iter().map(|mut output| async move { (output.advance(app).await, output) }))
+                .await;
+        let (mut history, mut gaps) = (Self { app: app.clone(), outputs: Vec::new(), merge: Merge::default() }, Vec::new());
+        for (first, output) in opened {
+            match first {
+                Ok(Some(line)) => {
+                    history.merge.push(history.outputs.len(), output.origin.line(line), ());
+                    history.outputs.push(output);
+                }
+                Ok(None) => {}
+                Err(error) => gaps.push(output.origin.gap(&error)),
+            }
+        }
+        (history, gaps)
     }
 
     /// The number of instances with output.
@@ -71,22 +81,14 @@ impl History {
 
     /// The next line, and an error if the output of its instance ended early. Other instances continue.
     pub(super) async fn next(&mut self) -> Option<(model::LogLine, Option<model::LogGap>)> {
-        let within = self.partial_line.instance();
-        let continued = self.outputs.iter().position(|output| within == Some(output.origin.instance));
-        let earliest = || {
-            let times =
-                self.outputs.iter().enumerate().map(|(index, output)| (output.next.as_ref().map(|line| line.at_ms), index));
-            times.min().map(|(_, index)| index)
-        };
-        let index = continued.or_else(earliest)?;
-        let output = &mut self.outputs[index];
-        let line = output.origin.line(output.next.take()?);
-        let read = output.advance(&self.app).await;
-        let gap = read.err().map(|error| output.origin.gap(&error));
-        if output.next.is_none() {
-            self.outputs.remove(index);
+        let index = self.merge.unfinished().filter(|index| self.merge.has(*index)).or_else(|| self.merge.earliest())?;
+        let ((line, ()), output) = (self.merge.take(index)?, &mut self.outputs[index]);
+        let next = output.advance(&self.app).await;
+        let gap = next.as_ref().err().map(|error| output.origin.gap(error));
+        match next {
+            Ok(Some(next)) => self.merge.push(index, output.origin.line(next), ()),
+            _ => output.stream = None,
         }
-        self.partial_line.update(&line);
         Some((line, gap))
     }
 }
@@ -95,19 +97,16 @@ impl InstanceOutput {
     fn new(state: &State, instance: &Instance, query: &LogQuery, cursor: Cursor) -> Self {
         let (tail, since_ms) = (query.tail.map(u64::from), query.since.map(|since| since.0));
         let (origin, node) = (LogOrigin::new(state, instance), instance.node);
-        Self { node, origin, tail, since_ms, cursor, skip: DuplicateFilter::new(cursor), stream: None, next: None }
+        Self { node, origin, tail, since_ms, cursor, skip: DuplicateFilter::new(cursor), stream: None }
     }
 
     /// Reads the next line. At the end of the output there is none.
-    async fn advance(&mut self, app: &App) -> Result<(), LogError> {
+    async fn advance(&mut self, app: &App) -> Result<Option<LogLine>, LogError> {
         let mut attempts = 0;
         loop {
             match self.read(app).await {
-                Ok(line) => {
-                    self.next = line;
-                    return Ok(());
-                }
-                Err(LogError::NotFound) if !expects_output(&app.store.local_state(), self.origin.instance) => return Ok(()),
+                Ok(line) => return Ok(line),
+                Err(LogError::NotFound) if !expects_output(&app.store.local_state(), self.origin.instance) => return Ok(None),
                 Err(LogError::NotFound) => return Err(LogError::NotFound),
                 Err(error) if self.cursor == Cursor::default() || attempts == ATTEMPTS => return Err(error),
                 Err(_) => {

@@ -1,160 +1,68 @@
-//! Merges the output of several instances by time while they still write.
-//!
-//! The lines of one instance keep their order. The next line is sent when each instance has a line in the queue, because no
-//! earlier line can arrive then. A line waits at most [`WINDOW`] for other instances, and at most [`LONG_LINE_WINDOW`] for the
-//! rest of a long line.
+//! Merges lines by time. The lines of one source keep their order, and the caller decides when enough lines have arrived.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::{Duration, Instant};
 
-use ring_api::model::LogLine;
-use ring_types::InstanceId;
+use ring_api::model::{LogLine, LogStream};
+use ring_types::Timestamp;
 
-use super::partial_line::PartialLine;
-
-/// Longest time that a line waits for earlier lines of other instances.
-pub(super) const WINDOW: Duration = Duration::from_millis(250);
-/// Longest time that a line waits for the rest of a long line of another instance.
-const LONG_LINE_WINDOW: Duration = Duration::from_secs(5);
-/// Highest number of waiting lines. Above it, the earliest line is sent.
-const MAX_LINES: usize = 4096;
-/// Highest size of waiting lines in bytes.
-const MAX_BYTES: usize = 8 << 20;
-
-/// The queue of lines that wait for earlier lines of other instances.
-#[derive(Default)]
-pub(super) struct LogMerger {
-    waiting: BTreeMap<InstanceId, VecDeque<(Instant, LogLine)>>,
-    count: usize,
-    bytes: usize,
-    partial_line: PartialLine,
+/// The waiting lines of the sources `K`, each with a value `T` of the caller.
+pub(super) struct Merge<K, T> {
+    queues: BTreeMap<K, VecDeque<(LogLine, T)>>,
+    /// The time of the first line of each queue.
+    heads: BTreeSet<(Option<Timestamp>, K)>,
+    /// The source of the last line, and whether its stdout and its stderr are in the middle of a long line.
+    last: Option<(K, [bool; 2])>,
 }
 
-impl LogMerger {
-    /// Adds a line.
-    pub(super) fn push(&mut self, line: LogLine, now: Instant) {
-        self.bytes += line.line.len();
-        self.waiting.entry(line.instance).or_default().push_back((now, line));
-        self.count += 1;
-    }
-
-    /// The next line, if it can be sent. `reading` contains the instances that can still send lines.
-    pub(super) fn pop(&mut self, reading: &BTreeSet<InstanceId>, now: Instant) -> Option<LogLine> {
-        let full = self.count >= MAX_LINES || self.bytes >= MAX_BYTES;
-        let ready = full || self.due().is_some_and(|due| due <= now);
-        if let Some(within) = self.partial_line.instance() {
-            if self.waiting.contains_key(&within) {
-                return self.take(within);
-            }
-            if !ready && reading.contains(&within) {
-                return None;
-            }
-            self.partial_line.reset();
-        }
-        let complete = reading.iter().all(|id| self.waiting.contains_key(id));
-        if !ready && !complete {
-            return None;
-        }
-        let heads = self.waiting.iter().filter_map(|(id, lines)| lines.front().map(|(_, line)| (line.timestamp, *id)));
-        let (_, first) = heads.min()?;
-        self.take(first)
-    }
-
-    fn take(&mut self, from: InstanceId) -> Option<LogLine> {
-        let lines = self.waiting.get_mut(&from)?;
-        let (_, line) = lines.pop_front()?;
-        if lines.is_empty() {
-            self.waiting.remove(&from);
-        }
-        self.count -= 1;
-        self.bytes -= line.line.len();
-        self.partial_line.update(&line);
-        Some(line)
-    }
-
-    /// The time when the next line must be sent, even if earlier lines are missing.
-    pub(super) fn due(&self) -> Option<Instant> {
-        let window = if self.partial_line.instance().is_some() { LONG_LINE_WINDOW } else { WINDOW };
-        self.waiting.values().filter_map(|lines| lines.front().map(|(received_at, _)| *received_at + window)).min()
+impl<K, T> Default for Merge<K, T> {
+    fn default() -> Self {
+        Self { queues: BTreeMap::new(), heads: BTreeSet::new(), last: None }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use ring_api::model::LogStream;
-    use ring_types::Timestamp;
-
-    use super::*;
-
-    fn id(n: u128) -> InstanceId {
-        InstanceId(uuid::Uuid::from_u128(n))
-    }
-
-    fn line(instance: u128, at_ms: i64) -> LogLine {
-        let (timestamp, stream) = (Some(Timestamp(at_ms)), LogStream::Stdout);
-        let (node, line) = (String::new(), format!("{instance}@{at_ms}"));
-        LogLine { instance: id(instance), node, timestamp, stream, line, bytes: None, partial: false, gap: false, index: None }
-    }
-
-    fn part(instance: u128, at_ms: i64) -> LogLine {
-        LogLine { partial: true, ..line(instance, at_ms) }
-    }
-
-    fn all(merge: &mut LogMerger, reading: &BTreeSet<InstanceId>, now: Instant) -> Vec<String> {
-        std::iter::from_fn(|| merge.pop(reading, now)).map(|line| line.line).collect()
-    }
-
-    #[test]
-    fn histories_come_out_in_the_order_of_their_times() {
-        let (mut merge, now) = (LogMerger::default(), Instant::now());
-        for (instance, at) in [(1, 10), (1, 30), (1, 50), (2, 20), (2, 40)] {
-            merge.push(line(instance, at), now);
+impl<K: Copy + Ord, T> Merge<K, T> {
+    pub(super) fn push(&mut self, source: K, line: LogLine, value: T) {
+        let queue = self.queues.entry(source).or_default();
+        if queue.is_empty() {
+            self.heads.insert((line.timestamp, source));
         }
-        let both = BTreeSet::from([id(1), id(2)]);
-        assert_eq!(all(&mut merge, &both, now), ["1@10", "2@20", "1@30", "2@40"], "instance 2 can still send a line before 1@50");
-        assert_eq!(all(&mut merge, &BTreeSet::from([id(1)]), now), ["1@50"], "instance 2 has ended");
+        queue.push_back((line, value));
     }
 
-    #[test]
-    fn an_idle_instance_delays_output_for_at_most_the_window() {
-        let (mut merge, now) = (LogMerger::default(), Instant::now());
-        let both = BTreeSet::from([id(1), id(2)]);
-        merge.push(line(1, 10), now);
-        assert_eq!(merge.due(), Some(now + WINDOW));
-        assert_eq!(all(&mut merge, &both, now + WINDOW / 2), Vec::<String>::new());
-        merge.push(line(2, 5), now + WINDOW / 2);
-        assert_eq!(all(&mut merge, &both, now + WINDOW / 2), ["2@5"], "an earlier line within the window must come first");
-        assert_eq!(all(&mut merge, &both, now + WINDOW), ["1@10"]);
-        assert_eq!(merge.due(), None);
+    pub(super) fn has(&self, source: K) -> bool {
+        self.queues.contains_key(&source)
     }
 
-    #[test]
-    fn one_instance_alone_does_not_wait() {
-        let (mut merge, now) = (LogMerger::default(), Instant::now());
-        merge.push(line(1, 10), now);
-        assert_eq!(all(&mut merge, &BTreeSet::from([id(1)]), now), ["1@10"]);
+    /// The value of the first line of each source.
+    pub(super) fn first_values(&self) -> impl Iterator<Item = &T> {
+        self.queues.values().filter_map(|queue| Some(&queue.front()?.1))
     }
 
-    #[test]
-    fn lines_of_one_instance_keep_their_order_with_any_timestamps() {
-        let (mut merge, now) = (LogMerger::default(), Instant::now());
-        for at in [30, 10, 20] {
-            merge.push(line(1, at), now);
+    pub(super) fn earliest(&self) -> Option<K> {
+        self.heads.first().map(|(_, source)| *source)
+    }
+
+    /// The source whose next line continues a long one.
+    pub(super) fn unfinished(&self) -> Option<K> {
+        self.last.filter(|(_, streams)| streams.contains(&true)).map(|(source, _)| source)
+    }
+
+    pub(super) fn abandon_unfinished(&mut self) {
+        self.last = None;
+    }
+
+    pub(super) fn take(&mut self, source: K) -> Option<(LogLine, T)> {
+        let queue = self.queues.get_mut(&source)?;
+        let (line, value) = queue.pop_front()?;
+        self.heads.remove(&(line.timestamp, source));
+        if let Some((next, _)) = queue.front() {
+            self.heads.insert((next.timestamp, source));
+        } else {
+            self.queues.remove(&source);
         }
-        assert_eq!(all(&mut merge, &BTreeSet::new(), now), ["1@30", "1@10", "1@20"]);
-    }
-
-    #[test]
-    fn the_parts_of_a_line_stay_together() {
-        let (mut merge, now) = (LogMerger::default(), Instant::now());
-        let both = BTreeSet::from([id(1), id(2)]);
-        merge.push(part(1, 10), now);
-        merge.push(line(2, 20), now);
-        assert_eq!(all(&mut merge, &both, now + WINDOW), ["1@10"]);
-        merge.push(line(1, 30), now + WINDOW);
-        assert_eq!(all(&mut merge, &BTreeSet::new(), now + WINDOW), ["1@30", "2@20"]);
-        merge.push(part(1, 40), now);
-        merge.push(line(2, 50), now);
-        assert_eq!(all(&mut merge, &both, now + LONG_LINE_WINDOW), ["1@40", "2@50"], "a line must not wait forever for the rest");
+        let mut streams = self.last.filter(|(last, _)| *last == source).map_or([false; 2], |(_, streams)| streams);
+        streams[usize::from(line.stream == LogStream::Stderr)] = line.partial;
+        self.last = Some((source, streams));
+        Some((line, value))
     }
 }

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use futures::{StreamExt as _, stream};
-use ring_api::model::{LogSearchEnd, LogSearchEvent, LogSearchGap};
+use ring_api::model::{LogLine, LogSearchEnd, LogSearchEvent, LogSearchGap};
 use ring_dispatcher::{AgentClient, LogError};
 use ring_proto::agent::v1::{LogPage, LogProblem, LogSearch};
-use ring_types::{InstanceId, NodeId, Timestamp};
+use ring_types::{InstanceId, NodeId};
 
+use super::merge::Merge;
 use super::{LogOrigin, expects_output};
 use crate::App;
 use crate::routes::sse::{EventSource, StreamItem};
@@ -24,8 +25,10 @@ pub(super) struct SearchEvents {
     app: App,
     /// The nodes whose next line is unknown.
     unread: Vec<NodeSearch>,
-    /// The other nodes, by the time of their next line. The parts of a line have the same time, so they stay together.
-    ready: BTreeMap<(Option<Timestamp>, NodeId), NodeSearch>,
+    /// The nodes with lines in `merge`.
+    ready: BTreeMap<NodeId, NodeSearch>,
+    /// Lines with the names of their deployments. The parts of a line have the same time, so they stay together.
+    merge: Merge<NodeId, String>,
     gaps: VecDeque<LogSearchGap>,
     /// The instances that had output at the start of the search.
     expected: BTreeSet<InstanceId>,
@@ -39,7 +42,7 @@ struct NodeSearch {
     id: NodeId,
     name: String,
     progress: Progress,
-    lines: VecDeque<LogSearchEvent>,
+    lines: Vec<(LogLine, String)>,
     problems: Vec<LogProblem>,
     instances: u32,
 }
@@ -65,7 +68,7 @@ impl SearchEvents {
             id,
             name,
             progress: Progress::New(Arc::clone(&search)),
-            lines: VecDeque::new(),
+            lines: Vec::new(),
             problems: Vec::new(),
             instances: 0,
         });
@@ -75,6 +78,7 @@ impl SearchEvents {
             app: app.clone(),
             unread: unread.collect(),
             ready: BTreeMap::new(),
+            merge: Merge::default(),
             gaps: VecDeque::new(),
             expected,
             end: Some(end),
@@ -90,9 +94,11 @@ impl SearchEvents {
         if let Some(end) = &mut self.end {
             end.instances = end.instances.saturating_add(std::mem::take(&mut node.instances));
         }
-        let next = node.lines.front().and_then(|event| event.line.as_ref()).map(|line| line.timestamp);
-        if let Some(time) = next {
-            self.ready.insert((time, node.id), node);
+        for (line, deployment) in std::mem::take(&mut node.lines) {
+            self.merge.push(node.id, line, deployment);
+        }
+        if self.merge.has(node.id) {
+            self.ready.insert(node.id, node);
         } else if !matches!(node.progress, Progress::Done) {
             self.unread.push(node);
         }
@@ -118,8 +124,9 @@ impl SearchEvents {
         if let Some(gap) = self.gaps.pop_front() {
             self.end.as_mut()?.complete &= gap.permanent;
             event.gap = Some(gap);
-        } else if let Some((_, mut node)) = self.ready.pop_first() {
-            event = node.lines.pop_front()?;
+        } else if let Some(node) = self.merge.earliest() {
+            (event.line, event.deployment) = self.merge.take(node).unzip();
+            let node = self.ready.remove(&node)?;
             self.add(node);
         } else {
             event.end = Some(self.end.take()?);
@@ -174,11 +181,7 @@ impl NodeSearch {
                 return;
             };
             let origin = LogOrigin { instance, node: self.name.clone(), has_runtime: true };
-            for line in output.lines {
-                let mut event = LogSearchEvent::default();
-                (event.deployment, event.line) = (Some(output.deployment.clone()), Some(origin.line(line)));
-                self.lines.push_back(event);
-            }
+            self.lines.extend(output.lines.into_iter().map(|line| (origin.line(line), output.deployment.clone())));
         }
     }
 
