@@ -1,7 +1,7 @@
 //! Env files exactly as Compose reads them: `$NAME` needs no braces, and a variable without a value is empty.
 
-use super::env_file::{EnvFileError, find_closing_quote, invalid_line, strip_export};
 use super::expand::{Expander, UnresolvedReason};
+use super::statements::{Dialect, EnvFileError, Statement, Value, is_blank, statements};
 use super::values::Variables;
 use crate::MAX_BODY;
 use crate::manifest::syntax::truncate;
@@ -43,16 +43,15 @@ impl<'a> EnvReader<'a> {
     }
 
     pub(crate) fn read(&mut self, text: &str) -> Result<(), EnvFileError> {
-        let text = if text.contains('\n') { text.to_owned() } else { text.replace('\r', "\n") };
-        let mut rest = text.as_str();
-        loop {
-            rest = rest.trim_start_matches(is_blank);
-            if rest.is_empty() {
-                return Ok(());
-            }
-            let before = &text[..text.len() - rest.len()];
-            rest = self.statement(rest).map_err(|message| EnvFileError { line: before.split('\n').count(), message })?;
+        for statement in statements(text, Dialect::Compose) {
+            let Statement { name, line, value } = statement?;
+            let value = value.map(|value| match value {
+                Value::Literal(text) => Ok(text),
+                Value::Template(text) => self.expand(&name, &text),
+            });
+            self.assign(&name, value.transpose().map_err(|message| EnvFileError { line, message })?);
         }
+        Ok(())
     }
 
     pub(crate) fn read_raw(&mut self, text: &str) -> Result<(), EnvFileError> {
@@ -67,34 +66,6 @@ impl<'a> EnvReader<'a> {
             self.assign(name, value);
         }
         Ok(())
-    }
-
-    /// Reads a comment or an assignment, and returns the text after it.
-    fn statement<'t>(&mut self, text: &'t str) -> Result<&'t str, String> {
-        let (line, next_lines) = text.split_once('\n').unwrap_or((text, ""));
-        if line.starts_with('#') {
-            return Ok(next_lines);
-        }
-        let (name, value) = line.split_once(['=', ':']).map_or((line, None), |(name, value)| (name, Some(value.trim_start())));
-        let name = strip_export(name.trim_end());
-        if name.is_empty() || !name.chars().all(|c| c.is_alphanumeric() || "_.-[]".contains(c)) {
-            return Err(invalid_line());
-        }
-        let (value, rest) = match value {
-            None => (None, next_lines),
-            Some(value) if value.starts_with(['"', '\'']) => {
-                let quote = char::from(value.as_bytes()[0]);
-                let inside = &text[line.len() - value.len() + 1..];
-                let end = find_closing_quote(inside, quote)
-                    .ok_or_else(|| format!("the value of '{}' has no closing {quote}", truncate(name)))?;
-                let quoted = &inside[..end];
-                let value = if quote == '"' { self.expand(name, &unescape(quoted))? } else { quoted.replace("\\'", "'") };
-                (Some(value), &inside[end + 1..])
-            }
-            Some(value) => (Some(self.expand(name, value.split(" #").next().unwrap_or_default().trim_end())?), next_lines),
-        };
-        self.assign(name, value);
-        Ok(rest)
     }
 
     fn assign(&mut self, name: &str, value: Option<String>) {
@@ -121,26 +92,4 @@ impl<'a> EnvReader<'a> {
         }
         Ok(value)
     }
-}
-
-fn is_blank(c: char) -> bool {
-    c.is_whitespace() || c == '\u{feff}'
-}
-
-/// Replaces the escape sequences of a value in double quotes, before its variables are replaced.
-fn unescape(text: &str) -> String {
-    let (mut out, mut rest) = (String::new(), text);
-    while let Some((before, after)) = rest.split_once('\\') {
-        out.push_str(before);
-        let octal = after.strip_prefix('0').and_then(|digits| u8::from_str_radix(digits.get(..3)?, 8).ok());
-        let letter = after.chars().next().and_then(|c| "abfnrtv\"\\$".find(c));
-        let (byte, len) = match (octal, letter) {
-            (Some(byte), _) => (byte, 4),
-            (None, Some(index)) => (b"\x07\x08\x0c\n\r\t\x0b\"\\$"[index], 1),
-            (None, None) => (b'\\', 0),
-        };
-        out.extend(std::iter::repeat_n(char::from(byte), if byte == b'$' { 2 } else { 1 }));
-        rest = &after[len..];
-    }
-    out + rest
 }
