@@ -19,7 +19,7 @@ const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("runtime-host", &["runtime", "types"]),
     ("runtime-process", &["runtime", "runtime-host", "types"]),
     ("guest", &[]),
-    ("runtime-vm", &["runtime", "runtime-host", "guest", "host-network", "types"]),
+    ("runtime-vm", &["runtime", "runtime-host", "guest", "host-network", "folder-copy", "types"]),
     ("host-network", &["types"]),
     ("tunnel", &[]),
     ("daemon", &["types"]),

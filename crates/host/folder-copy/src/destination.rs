@@ -77,8 +77,17 @@ impl Destination {
         self.tree.sync()
     }
 
+    /// Whether all parents of a path are folders.
+    pub(crate) fn has_parent(&mut self, path: &[u8]) -> Result<bool> {
+        Ok(self.tree.parent(path, Inode::child)?.is_some())
+    }
+
+    pub(crate) fn find(&mut self, path: &[u8]) -> Result<Option<Inode>> {
+        self.tree.find(path)
+    }
+
     pub(crate) fn existing(&mut self, path: &[u8]) -> Result<Inode> {
-        self.tree.find(path)?.ok_or_else(|| Error::new("the file is missing in the copy"))
+        self.find(path)?.ok_or_else(|| Error::new("the file is missing in the copy"))
     }
 
     fn parent<'a>(&mut self, path: &'a [u8]) -> Result<(Arc<Inode>, &'a [u8])> {

@@ -5,6 +5,7 @@
 mod archives;
 mod common;
 mod invalid_archives;
+mod layers;
 mod live_changes;
 mod moves;
 mod random_changes;

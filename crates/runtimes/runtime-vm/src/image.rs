@@ -13,7 +13,6 @@ mod registry;
 pub(crate) mod rootfs;
 mod stored;
 mod token;
-mod unpack;
 
 use std::collections::HashSet;
 use std::fs::{self, Permissions};
@@ -38,9 +37,9 @@ pub use engine::EngineAddress;
 use engine::{Engine, EngineImage};
 use layer::Layer;
 use registry::RemoteImage;
-use unpack::{StopFlag, Unpacker};
 
 use crate::image::rootfs::{RootImage, RootfsProvider};
+use ring_folder_copy::Layers;
 
 /// Limit for the reply of a registry if the host has the image.
 const SHORT_REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -211,7 +210,7 @@ impl Images {
         }
         // The semaphore is never closed.
         let _slot = self.slots.acquire().await;
-        let stop = StopOnDrop(StopFlag::new(AtomicBool::new(false)));
+        let stop = StopOnDrop(Arc::default());
         let unpacking = {
             let (work_dir, digests) = (Arc::clone(&work_dir), config.layers.clone());
             let (largest, stop) = (self.config.max_size, Arc::clone(&stop.0));
@@ -341,7 +340,7 @@ fn refuse(cause: StartFailure, message: String) -> RuntimeError {
 }
 
 /// Stops the unpacking when its request is dropped.
-struct StopOnDrop(StopFlag);
+struct StopOnDrop(Arc<AtomicBool>);
 
 impl Drop for StopOnDrop {
     fn drop(&mut self) {
@@ -350,14 +349,14 @@ impl Drop for StopOnDrop {
 }
 
 /// Unpacks all layers. Fails if the digest of a layer differs from the image configuration.
-fn unpack_all(layers: &[Layer], digests: &[String], work_dir: &Path, largest: u64, stop: StopFlag) -> io::Result<PathBuf> {
+fn unpack_all(layers: &[Layer], digests: &[String], work_dir: &Path, largest: u64, stop: Arc<AtomicBool>) -> io::Result<PathBuf> {
     let tree = work_dir.join("tree");
     fs::create_dir(&tree)?;
     fs::set_permissions(&tree, Permissions::from_mode(0o755))?;
-    let mut unpacker = Unpacker::new(&tree, largest, stop)?;
+    let mut unpacked = Layers::new(&tree, largest).map_err(io::Error::other)?;
     for (layer, digest) in layers.iter().zip(digests) {
         let mut archive = layer.open()?;
-        unpacker.layer(&mut archive)?;
+        unpacked.add(&mut archive, || stop.load(Ordering::Relaxed)).map_err(io::Error::other)?;
         let found = archive.finish()?;
         if found != *digest {
             return Err(io::Error::other(format!("digest mismatch: a layer has {found}, but the image lists {digest}")));
@@ -367,7 +366,6 @@ fn unpack_all(layers: &[Layer], digests: &[String], work_dir: &Path, largest: u6
             let _ = fs::remove_file(&layer.file);
         }
     }
-    unpacker.finish();
     Ok(tree)
 }
 

@@ -29,34 +29,57 @@ pub fn import(dir: &Path, input: impl Read) -> Result<Size, Error> {
 type Finish = fn(&mut Destination, &[u8], &Attributes) -> Result<()>;
 
 pub(crate) fn unpack(destination: &mut Destination, input: impl Read, finish: Finish) -> Result<()> {
-    let mut importer = Importer { destination, input: Input::new(input)?, buffer: vec![0; BLOCK], finish };
-    while let Some((header, records)) = importer.input.next_entry()? {
-        let short_name = header.path_bytes();
-        let name = records.get("GNU.sparse.name").or(records.get("path")).unwrap_or(&short_name);
-        importer.unpack(name, &header, &records).map_err(|error| error.at(&normalise(name)))?;
+    let mut input = Input::new(input)?;
+    let mut buffer = vec![0; BLOCK];
+    while let Some(entry) = Entry::read(&mut input)? {
+        let mut unpack = || {
+            entry.create(destination, (&mut input, &mut buffer), |_| Ok(()))?;
+            // A hard link has the attributes of its target.
+            if entry.kind == EntryType::Link {
+                Ok(())
+            } else {
+                finish(destination, &entry.path, &attributes(&entry.header, &entry.records)?)
+            }
+        };
+        unpack().map_err(|error| error.at(&entry.path))?;
     }
     Ok(())
 }
 
-struct Importer<'a, R> {
-    destination: &'a mut Destination,
-    input: Input<R>,
-    buffer: Vec<u8>,
-    finish: Finish,
+/// A file of an archive, before its contents are read.
+pub(super) struct Entry {
+    pub(super) path: Vec<u8>,
+    /// The target of a link.
+    pub(super) target: Vec<u8>,
+    pub(super) kind: EntryType,
+    pub(super) header: Header,
+    pub(super) records: Records,
 }
 
-impl<R: Read> Importer<'_, R> {
-    fn unpack(&mut self, name: &[u8], header: &Header, records: &Records) -> Result<()> {
-        let path = normalise(name);
-        let short_target = header.link_name_bytes().unwrap_or_default();
-        let target = records.get("linkpath").unwrap_or(&short_target);
-        let kind = match header.entry_type() {
-            EntryType::Link => return self.destination.link(&path, &normalise(target)),
-            // The oldest format has no type for folders.
-            EntryType::Regular if name.ends_with(b"/") => Kind::Folder,
+impl Entry {
+    pub(super) fn read(input: &mut Input<impl Read>) -> Result<Option<Self>> {
+        let Some((header, records)) = input.next_entry()? else { return Ok(None) };
+        let (short_name, short_target) = (header.path_bytes(), header.link_name_bytes().unwrap_or_default());
+        let name = records.get("GNU.sparse.name").or(records.get("path")).unwrap_or(&short_name);
+        // The oldest format has no type for folders.
+        let kind = if header.entry_type().is_file() && name.ends_with(b"/") { EntryType::Directory } else { header.entry_type() };
+        let (path, target) = (normalise(name), records.get("linkpath").unwrap_or(&short_target).to_vec());
+        Ok(Some(Self { path, target, kind, header, records }))
+    }
+
+    /// Sets no attributes. `admit` gets the size of a regular file.
+    pub(super) fn create(
+        &self,
+        destination: &mut Destination,
+        (input, buffer): (&mut Input<impl Read>, &mut [u8]),
+        admit: impl FnOnce(u64) -> Result<()>,
+    ) -> Result<()> {
+        let Self { path, target, header, records, .. } = self;
+        let kind = match self.kind {
+            EntryType::Link => return destination.link(path, &normalise(target)),
             EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => Kind::File,
             EntryType::Directory => Kind::Folder,
-            EntryType::Symlink => Kind::Symlink(target.to_vec()),
+            EntryType::Symlink => Kind::Symlink(target.clone()),
             EntryType::Fifo => Kind::Fifo,
             // Overlay file systems mark a deleted file with this number, and no driver has it.
             EntryType::Char if matches!((header.device_major(), header.device_minor()), (Ok(Some(0)), Ok(Some(0)))) => {
@@ -65,17 +88,18 @@ impl<R: Read> Importer<'_, R> {
             EntryType::Char | EntryType::Block => return Err(Error::new("device nodes are not allowed in an archive")),
             other => return Err(Error::new(format!("the entry type {} is not supported", quoted(&[other.as_byte()])))),
         };
-        self.destination.create(&path, &kind)?;
+        destination.create(path, &kind)?;
         if kind == Kind::File {
-            let layout = Layout::read(&mut self.input, header, records)?;
-            let file = self.destination.resize(&path, layout.size)?;
+            let layout = Layout::read(input, header, records)?;
+            admit(layout.size)?;
+            let file = destination.resize(path, layout.size)?;
             for block in layout.extents.into_iter().flat_map(blocks) {
-                let data = &mut self.buffer[..(block.end - block.start) as usize];
-                self.input.read(data)?;
+                let data = &mut buffer[..(block.end - block.start) as usize];
+                input.read(data)?;
                 file.write_all_at(data, block.start).cannot("write the file")?;
             }
         }
-        (self.finish)(self.destination, &path, &attributes(header, records)?)
+        Ok(())
     }
 }
 

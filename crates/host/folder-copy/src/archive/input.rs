@@ -1,6 +1,6 @@
 //! Splits an archive into entries, and checks that it is complete.
 
-use std::io::{self, BufReader, Read};
+use std::io::{self, BufRead as _, BufReader, Read};
 
 use tar::Header;
 
@@ -20,6 +20,7 @@ pub(super) struct Input<R> {
     pub(super) position: u64,
     global: Records,
     global_budget: u64,
+    is_layer: bool,
 }
 
 impl<R: Read> Input<R> {
@@ -34,20 +35,34 @@ impl<R: Read> Input<R> {
                 None => Error::new("the input is truncated or is not a tar archive"),
             });
         }
+        Ok(Self::after(start, reader, false))
+    }
+
+    /// A layer of an image can be empty, and can lack its end marker. Its digest proves that it is complete.
+    pub(super) fn of_layer(reader: R) -> Self {
+        Self::after(Vec::new(), reader, true)
+    }
+
+    fn after(start: Vec<u8>, reader: R, is_layer: bool) -> Self {
         let reader = io::Cursor::new(start).chain(BufReader::with_capacity(BUFFER, reader));
-        Ok(Self { reader, position: 0, global: Records::default(), global_budget: MAX_GLOBAL })
+        Self { reader, position: 0, global: Records::default(), global_budget: MAX_GLOBAL, is_layer }
     }
 
     /// The caller must have read the contents of the previous entry.
     pub(super) fn next_entry(&mut self) -> Result<Option<(Header, Records)>> {
         let (mut records, mut budget) = (self.global.clone(), MAX_EXTENSIONS);
         loop {
-            self.skip_padding()?;
+            if !self.is_at_end_of_layer()? {
+                self.skip_padding()?;
+            }
+            if self.is_at_end_of_layer()? {
+                return Ok(None);
+            }
             let mut header = Header::new_old();
             self.read(header.as_mut_bytes())?;
             if is_zero(header.as_bytes()) {
                 ensure(budget == MAX_EXTENSIONS, "the archive is truncated after an extension header")?;
-                return self.finish().map(|()| None);
+                return if self.is_layer { Ok(None) } else { self.finish().map(|()| None) };
             }
             ensure(is_valid(&header), format_args!("the archive has a damaged header at byte {}", self.position - SECTOR))?;
             let flag = header.entry_type().as_byte();
@@ -65,10 +80,21 @@ impl<R: Read> Input<R> {
             match flag {
                 b'L' => records.set("path", text.strip_suffix(b"\0").unwrap_or(&text)),
                 b'K' => records.set("linkpath", text.strip_suffix(b"\0").unwrap_or(&text)),
+                // Engines ignore it.
+                b'g' if self.is_layer => {}
                 b'g' => self.global.parse(&text).and_then(|()| records.parse(&text))?,
                 _ => records.parse(&text)?,
             }
         }
+    }
+
+    fn is_at_end_of_layer(&mut self) -> Result<bool> {
+        Ok(self.is_layer && self.reader.fill_buf().cannot("read the archive")?.is_empty())
+    }
+
+    pub(super) fn skip(&mut self, length: u64) -> Result<()> {
+        self.position += io::copy(&mut self.reader.by_ref().take(length), &mut io::sink()).cannot("read the archive")?;
+        Ok(())
     }
 
     pub(super) fn read(&mut self, buffer: &mut [u8]) -> Result<()> {

@@ -4,5 +4,6 @@
 pub(crate) mod export;
 pub(crate) mod import;
 mod input;
+pub(crate) mod layers;
 mod pax;
 mod sparse;

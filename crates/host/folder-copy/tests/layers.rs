@@ -1,10 +1,12 @@
 //! Tests the layering of images, and that layers cannot write outside of their directory.
 
+use std::fs;
 use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
 
 use proptest::prelude::*;
-
-use super::*;
+use ring_folder_copy::{Error, Layers};
+use tar::EntryType;
 
 /// Adds an entry without any validation, as a malicious image could contain it.
 fn add(tar: &mut Vec<u8>, name: &str, kind: EntryType, content: &[u8], link: &str) {
@@ -55,13 +57,9 @@ impl UnpackDir {
         Self { temp, tree }
     }
 
-    fn unpack(&self, layers: &[Vec<u8>]) -> io::Result<()> {
-        let mut unpacker = Unpacker::new(&self.tree, 1 << 20, StopFlag::default())?;
-        for layer in layers {
-            unpacker.layer(layer.as_slice())?;
-        }
-        unpacker.finish();
-        Ok(())
+    fn unpack(&self, layers: &[Vec<u8>]) -> Result<(), Error> {
+        let mut unpacked = Layers::new(&self.tree, 1 << 20)?;
+        layers.iter().try_for_each(|layer| unpacked.add(layer.as_slice(), || false))
     }
 
     /// Returns all paths in the tree, sorted.
@@ -183,10 +181,10 @@ fn paths_cannot_escape_the_root() {
         assert!(place.outside_is_unchanged(), "{error}");
         error
     };
-    assert!(refused(&[layer(&[("../outside/x", FILE, "x")])]).contains("'../outside/x'"));
-    assert!(refused(&[layer(&[("a/../../outside/x", FILE, "x")])]).contains("points outside"));
-    assert!(refused(&[layer(&[("same", SAME, "../outside/secret")])]).contains("points outside"));
-    assert!(refused(&[layer(&[("../.wh.outside", FILE, "")])]).contains("points outside"));
+    assert!(refused(&[layer(&[("../outside/x", FILE, "x")])]).contains("\"../outside/x\""));
+    assert!(refused(&[layer(&[("a/../../outside/x", FILE, "x")])]).contains("must not contain"));
+    assert!(refused(&[layer(&[("same", SAME, "../outside/secret")])]).contains("must not contain"));
+    assert!(refused(&[layer(&[("../.wh.outside", FILE, "")])]).contains("must not contain"));
 
     let place = UnpackDir::new();
     let outside = place.temp.path().join("outside").display().to_string();
@@ -210,16 +208,53 @@ fn paths_cannot_escape_the_root() {
 #[test]
 fn unpacking_is_limited_and_cancellable() {
     let place = UnpackDir::new();
-    let mut unpacker = Unpacker::new(&place.tree, 10, StopFlag::default()).unwrap();
-    unpacker.layer(layer(&[("a", FILE, "123456")]).as_slice()).unwrap();
-    let error = unpacker.layer(layer(&[("b", FILE, "123456")]).as_slice()).unwrap_err();
-    assert!(error.to_string().contains("'b'") && error.kind() == io::ErrorKind::FileTooLarge, "{error}");
-    let stop = StopFlag::default();
-    let mut unpacker = Unpacker::new(&place.tree, 10, Arc::clone(&stop)).unwrap();
-    stop.store(true, Ordering::Relaxed);
-    assert_eq!(unpacker.layer(layer(&[("c", FILE, "1")]).as_slice()).unwrap_err().kind(), io::ErrorKind::Interrupted);
+    let mut unpacked = Layers::new(&place.tree, 10).unwrap();
+    unpacked.add(layer(&[("a", FILE, "123456")]).as_slice(), || false).unwrap();
+    let error = unpacked.add(layer(&[("b", FILE, "123456")]).as_slice(), || false).unwrap_err();
+    assert!(error.to_string().starts_with("\"b\": the image is too large"), "{error}");
+    unpacked.add(layer(&[("c", FILE, "1")]).as_slice(), || true).unwrap_err();
     assert!(!place.names().contains(&"c".to_owned()));
-    assert!(place.unpack(&[b"this is no archive at all, but it is long enough".repeat(20)]).is_err());
+    assert!(unpacked.add(b"this is no archive at all, but it is long enough".repeat(20).as_slice(), || false).is_err());
+}
+
+#[test]
+fn a_layer_can_be_empty_or_lack_its_end_but_not_the_contents_of_a_file() {
+    let whole = layer(&[("file", FILE, "12345")]);
+    for length in [512 + 5, 1024, 1536] {
+        let place = UnpackDir::new();
+        place.unpack(&[Vec::new(), layer(&[]), whole[..length].to_vec()]).unwrap();
+        assert_eq!(place.text("file"), "12345");
+    }
+    assert!(UnpackDir::new().unpack(&[whole[..512 + 4].to_vec()]).unwrap_err().to_string().contains("truncated"));
+}
+
+#[test]
+fn empty_header_fields_and_records_for_other_hosts_are_no_errors() {
+    let mut tar = Vec::new();
+    add(&mut tar, "global", EntryType::XGlobalHeader, b"12 uid=1234\n", "");
+    add(&mut tar, "local", EntryType::XHeader, b"32 SCHILY.acl.default=user::rwx\n11 mtime=x\n", "");
+    let mut header = tar::Header::new_old();
+    header.set_path("file").unwrap();
+    header.set_size(0);
+    header.as_old_mut().mtime.fill(0);
+    header.set_cksum();
+    tar.extend_from_slice(header.as_bytes());
+    let place = UnpackDir::new();
+    place.unpack(&[tar]).unwrap();
+    let found = fs::metadata(place.tree.join("file")).unwrap();
+    assert_eq!((found.uid(), found.mtime(), found.mode() & 0o7777), (rustix::process::geteuid().as_raw(), 0, 0));
+}
+
+#[test]
+fn files_and_whiteouts_pass_the_links_of_the_image() {
+    let place = UnpackDir::new();
+    let lower =
+        layer(&[("usr/lib/old", FILE, "1"), ("usr/lib64", LINK, "../lib"), ("lib", LINK, "usr/lib"), ("loop", LINK, "loop")]);
+    let upper = layer(&[("usr/lib64/x/new", FILE, "2"), ("same", SAME, "lib/x/new"), ("lib/.wh..wh..opq", FILE, "ignored")]);
+    let error = place.unpack(&[lower, upper, layer(&[("loop/x", FILE, "")])]).unwrap_err();
+    assert!(error.to_string().contains("loop of symbolic links"), "{error}");
+    assert_eq!(place.names(), ["lib", "loop", "same", "usr", "usr/lib", "usr/lib/x", "usr/lib/x/new", "usr/lib64"]);
+    assert_eq!(place.text("same"), "2");
 }
 
 fn name() -> impl Strategy<Value = String> {
@@ -244,8 +279,9 @@ proptest! {
             entries.iter().map(|(name, kind, link)| (name.as_str(), kinds[*kind], link.as_str())).collect();
         // Rejected entries do not matter here. The other layers are unpacked anyway.
         let (lower, upper) = entries.split_at(split.index(entries.len()));
+        let mut unpacked = Layers::new(&place.tree, 1 << 20).unwrap();
         for entry in lower.iter().chain(upper) {
-            let _ = place.unpack(&[layer(std::slice::from_ref(entry))]);
+            let _ = unpacked.add(layer(std::slice::from_ref(entry)).as_slice(), || false);
         }
         prop_assert!(place.outside_is_unchanged());
     }
