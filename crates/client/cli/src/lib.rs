@@ -30,6 +30,7 @@ mod passwords;
 mod platform;
 pub mod push;
 mod reference;
+mod released;
 mod resolve;
 mod rows;
 mod signals;

@@ -26,6 +26,7 @@ use super::drain_on_stop;
 use super::ingress;
 use super::log_search;
 use super::network;
+use super::released::downgrade_node_info;
 use super::session_context::SessionContext;
 use super::session_registry::{AgentSender, SessionGuard, SessionItem};
 use crate::session_end::SessionEnd;
@@ -373,23 +374,6 @@ impl AgentSession {
     async fn send(&self, content: Message) -> Result<(), SessionEnd> {
         let sent = tokio::time::timeout(SEND_TIMEOUT, self.out.send(Ok(message(content)))).await;
         sent.map_err(|_| SessionEnd::Closed)?.map_err(|_| SessionEnd::Closed)
-    }
-}
-
-/// Removes the fields that the cluster version does not support. The agent sends them again when the version is raised.
-fn downgrade_node_info(version: ClusterVersion, info: NodeInfo) -> NodeInfo {
-    let level = if version.has(Feature::AgentVersion) { info.level } else { ClusterVersion::FIRST };
-    let gpus = if version.has(Feature::NodeGpus) { info.gpus } else { Vec::new() };
-    let network = info.network.filter(|_| version.has(Feature::Network));
-    let network = network.map(|all| if version.has(Feature::NetworkFaults) { all } else { Box::new(all.without_faults()) });
-    let max_instances = info.max_instances.filter(|_| version.has(Feature::NodeInstanceLimit));
-    NodeInfo {
-        level,
-        gpus,
-        network,
-        max_instances,
-        disk_pressure: info.disk_pressure && version.has(Feature::DiskPressure),
-        ..info
     }
 }
 

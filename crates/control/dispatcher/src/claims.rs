@@ -5,10 +5,10 @@ use std::time::Instant;
 use ring_proto::Wire;
 use ring_proto::agent::v1::{ClaimReply, ClaimRequest, ClaimResult, ReportReply, ReportRequest};
 use ring_state::{ClaimOutcome, Command, InstanceReport, Reply, State};
-use ring_store::Store;
-use ring_types::{ClusterVersion, Epoch, ExitOutcome, Feature, InstanceId, NodeId, RequestId, UnknownExit};
+use ring_types::{Epoch, Feature, InstanceId, NodeId, RequestId};
 
 use super::provision;
+use super::released::downgrade_report;
 use super::session_context::SessionContext;
 use crate::applied::wait_applied;
 
@@ -78,32 +78,6 @@ pub(super) async fn report(context: &SessionContext, (node, epoch): (NodeId, Epo
         Err(why) => why,
     };
     ReportReply { sequence, error, refused }
-}
-
-/// Replaces values that the cluster version does not support. Version 1 has no exit status for lost virtual machines. Versions
-/// below 4 have none for commands that cannot be executed. Versions below 5 know neither anonymous volumes nor ended processes.
-fn downgrade_report(level: ClusterVersion, report: &mut InstanceReport) {
-    if !level.has(Feature::DataReport) {
-        report.volumes.clear();
-        report.process_ended = false;
-    }
-    if let Some(health) = report.health.as_mut().filter(|_| !level.has(Feature::Evidence)) {
-        health.unproven = None;
-    }
-    if !level.has(Feature::Problems) {
-        report.memory_kills = 0;
-    }
-    if !level.has(Feature::Interruptions) {
-        report.drop_interruption();
-    }
-    let Some(exit) = report.exit.as_mut() else { return };
-    match exit.outcome {
-        ExitOutcome::Unknown(UnknownExit::VmLost) if !level.has(Feature::VmLost) => {
-            exit.outcome = ExitOutcome::Unknown(UnknownExit::InstanceVanished);
-        }
-        ExitOutcome::CommandError { code, .. } if !level.has(Feature::CommandError) => exit.outcome = ExitOutcome::Code(code),
-        _ => {}
-    }
 }
 
 fn parse_reports(request: ReportRequest) -> Result<Vec<InstanceReport>, String> {

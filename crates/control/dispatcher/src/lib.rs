@@ -30,6 +30,7 @@ mod peer_auth;
 mod peers;
 mod pending_requests;
 mod provision;
+mod released;
 mod removals;
 mod request_error;
 mod security;

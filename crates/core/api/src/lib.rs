@@ -13,6 +13,7 @@ pub mod manifest;
 pub mod model;
 pub mod problem;
 pub mod query;
+mod released;
 pub mod resource;
 #[cfg(feature = "tls")]
 pub mod tls;

@@ -11,6 +11,8 @@ pub use self::forward::ForwardQuery;
 pub use self::history::{HistoryQuery, StatusRange};
 use crate::exec::{self, TerminalSize};
 use crate::model::{AuditOutcome, EventLevel};
+#[allow(deprecated)]
+pub use crate::released::word_of;
 
 /// A query string with an invalid parameter.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -385,15 +387,6 @@ pub fn stale(query: &str) -> Result<bool, QueryError> {
             Err(QueryError { key: "consistency".to_owned(), reason })
         }
     }
-}
-
-/// The former name of [`parse_query_value`].
-///
-/// # Errors
-/// As for [`parse_query_value`].
-#[deprecated(note = "use parse_query_value")]
-pub fn word_of<T: std::str::FromStr<Err: std::fmt::Display>>(query: &str, key: &str) -> Result<Option<T>, QueryError> {
-    parse_query_value(query, key)
 }
 
 /// The parsed value of a key. `None` if the key is absent.

@@ -45,7 +45,6 @@ mod poll;
 mod rebalance;
 pub(crate) mod release;
 mod release_errors;
-mod released_verdict;
 pub(crate) mod resource;
 mod rotate_key;
 pub(crate) mod route;

@@ -4,7 +4,6 @@ mod images;
 mod outdated;
 mod plan;
 mod release;
-mod restarts;
 mod secrets;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +20,7 @@ use ring_ca::registry_credentials;
 use ring_state::{
     ApplyConfig, ApplyDeployment, ApplyRelease, Command, DeploymentChange, DeploymentOutcome, ReleaseCommand, Reply, State,
 };
-use ring_types::{ConfigId, DeploymentId, Feature, Kind, Name, RestartPolicy, Span, Specification, VolumeDriver, VolumeId};
+use ring_types::{ConfigId, DeploymentId, Feature, Kind, Name, Span, Specification, VolumeDriver, VolumeId};
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::UtoipaMethodRouter;
@@ -37,6 +36,7 @@ use crate::auth::{self, Caller, Resource, Verb};
 use crate::body::{Json, Raw};
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
+use crate::released::{config_restarts, restore_old_restart_limit};
 use crate::state_view::{Query, StateView};
 use crate::view::release_changes::applied_release;
 
@@ -143,7 +143,7 @@ async fn apply_deployments(
         let (applied, after) = (&mut details.reply, app.wait_applied(&done).await?);
         applied.outdated = outdated::outdated(&manifest, &after);
         add_data_warnings(&mut applied.deployments, &manifest, (&view.state, &after));
-        restarts::restart(&app, &request, (&manifest, &after), &mut applied.deployments).await?;
+        config_restarts::restart(&app, &request, (&manifest, &after), &mut applied.deployments).await?;
         details.release = released
             .map(|(target, outcome)| applied_release((&view.state, &after), (&target.namespace, &target.name), outcome))
             .map(hide_omitted);
@@ -197,15 +197,6 @@ fn parse_manifest(body: &[u8], caller: &Caller, state: &State) -> Result<ParsedM
         violations.extend(runtime_changes::violations(&manifest, state));
     }
     if violations.is_empty() { Ok(manifest) } else { Err(ApiError::invalid(violations)) }
-}
-
-/// Restores the old default of the restart limit. Below cluster version 4, a changed limit replaces the instances. So an
-/// unchanged manifest must keep its old default.
-const fn restore_old_restart_limit(spec: &mut Specification) {
-    const DEFAULT_BEFORE: u32 = 5;
-    if spec.restart.max == RestartPolicy::UNLIMITED {
-        spec.restart.max = DEFAULT_BEFORE;
-    }
 }
 
 /// All namespaces that a manifest affects.

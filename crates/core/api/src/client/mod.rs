@@ -59,11 +59,9 @@ use std::time::Duration;
 
 use ring_types::Name;
 
+#[allow(deprecated)]
+pub use crate::released::Patience;
 use tls::TlsSettings;
-
-/// The former name of [`ClientTimeouts`].
-#[deprecated(note = "use ClientTimeouts")]
-pub type Patience = ClientTimeouts;
 
 /// The timeouts of a client.
 #[derive(Clone, Copy, Debug)]

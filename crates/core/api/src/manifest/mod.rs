@@ -15,7 +15,6 @@ mod fields;
 mod files;
 mod local_mounts;
 mod read;
-mod released;
 mod request;
 mod schema;
 mod schema_forms;
@@ -26,16 +25,16 @@ mod tests;
 mod variables;
 mod write;
 
+#[allow(deprecated)]
+pub use crate::released::NotReplaced;
+pub use crate::released::manifest::{DeploymentEntry, Manifest};
 pub use defaults::{Defaults, set_defaults};
 pub use entries::{ConfigEntry, NamespaceEntry, ParsedDeployment, ParsedManifest, SecretValueEntry};
 pub use fields::SECTIONS;
 pub use files::{take_in_files, take_in_files_as_bytes};
 pub use local_mounts::convert_local_mounts;
-pub use released::{DeploymentEntry, Manifest};
 pub use schema::{request_schemas, schema};
 pub use syntax::{Entry, MAX_DEPLOYMENTS, MAX_MISTAKES, ManifestError, Node, Value};
 pub use table::{Field, Section};
-#[allow(deprecated)]
-pub use variables::NotReplaced;
 pub use variables::{EnvFileError, ExpandError, Interpolated, TooLong, Unset, Variables, expand, interpolate, interpolate_text};
 pub use write::{release_to_manifest, reply_to_manifest, required_features, to_manifest};

@@ -119,14 +119,6 @@ macro_rules! with_resources {
     };
 }
 
-/// The former name of [`RevisionReply`].
-#[deprecated(note = "use RevisionReply")]
-pub type Done = RevisionReply;
-
-/// The former name of [`ObjectReply`].
-#[deprecated(note = "use ObjectReply")]
-pub type Changed<T> = ObjectReply<T>;
-
 /// Reply to a change without a returned object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RevisionReply {
@@ -195,4 +187,6 @@ macro_rules! words {
         }
     };
 }
+#[allow(deprecated)]
+pub use crate::released::{Changed, Done};
 use words;

@@ -43,12 +43,6 @@ impl From<TlsFailure> for Error {
     }
 }
 
-/// The former name of [`is_untrusted_chain`].
-#[deprecated(note = "use is_untrusted_chain")]
-pub fn of_nobody_known(error: &Error) -> bool {
-    is_untrusted_chain(error)
-}
-
 /// True if no trusted authority signed the certificate. The library reports some of these cases, such as an unknown self-signed
 /// authority, with general errors.
 pub fn is_untrusted_chain(error: &Error) -> bool {

@@ -9,12 +9,10 @@ mod system;
 mod verifier;
 
 #[allow(deprecated)]
-pub use failure::of_nobody_known;
+pub use crate::released::{Shown, of_nobody_known};
 pub use failure::{TlsFailure, failure, is_untrusted_chain};
 pub use fingerprint::{Fingerprint, FingerprintError};
 pub use system::{NoAuthority, System, authorities};
 /// The former name of [`CertificatePolicy`]. Use the new one.
 pub use verifier::CertificatePolicy as Judge;
-#[allow(deprecated)]
-pub use verifier::Shown;
 pub use verifier::{CertificatePolicy, PresentedChain, Verifier, client_config};

@@ -12,10 +12,6 @@ use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::Fingerprint;
 
-/// The former name of [`PresentedChain`].
-#[deprecated(note = "use PresentedChain")]
-pub type Shown<'a> = PresentedChain<'a>;
-
 /// The certificates that a server presents, and the data to check them.
 #[derive(Clone, Copy)]
 pub struct PresentedChain<'a> {

@@ -126,7 +126,7 @@ impl LoadedManifest {
         grouped.map(|entry| entry.label.as_str()).collect()
     }
 
-    pub(super) fn specs(&self) -> impl Iterator<Item = &Specification> {
+    pub(crate) fn specs(&self) -> impl Iterator<Item = &Specification> {
         self.manifest.deployments.iter().map(|entry| &entry.spec)
     }
 
@@ -168,7 +168,7 @@ impl LoadedManifest {
         });
     }
 
-    pub(super) fn edit(&mut self, deployment: &FullName, change: impl FnOnce(&mut Specification, &mut Value)) {
+    pub(crate) fn edit(&mut self, deployment: &FullName, change: impl FnOnce(&mut Specification, &mut Value)) {
         let mut entries = self.manifest.deployments.iter_mut();
         let Some(entry) = entries.find(|one| deployment.is(one.spec.namespace.as_str(), one.spec.name.as_str())) else { return };
         // A manifest can be a single deployment without `deployments` around it.

@@ -15,7 +15,6 @@ mod ports;
 pub(crate) mod prepare;
 pub(crate) mod project;
 pub(crate) mod release;
-mod reruns;
 mod result;
 mod routes;
 mod sources;
@@ -47,6 +46,7 @@ use crate::context::Context;
 use crate::error::{CliError, Exit};
 use crate::format::{Format, ListFormat};
 use crate::output::{Reply, print_note, print_warning};
+use crate::released::reruns;
 use crate::resolve::Named;
 use crate::time::parse_duration;
 

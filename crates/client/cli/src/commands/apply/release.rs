@@ -76,7 +76,7 @@ fn set_name(loaded: &mut LoadedManifest, name: &Name) -> Result<(), CliError> {
     Ok(())
 }
 
-pub(super) async fn apply(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions) -> Result<ApplyDetails, CliError> {
+pub(crate) async fn apply(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions) -> Result<ApplyDetails, CliError> {
     let options = &with_repeats(loaded, options);
     let mut details = client.apply_with(&loaded.body(), &loaded.queue_order(), options).await.map_err(explain_old_server)?;
     if loaded.manifest.release.is_some() && details.release.is_none() {

@@ -6,10 +6,10 @@ use ring_types::{DeploymentStatus, Kind};
 
 use super::result::full_name;
 use crate::commands::explain::{exit_summary, summary};
-use crate::commands::released_verdict::needs_new_command;
 use crate::commands::wait::WaitTarget;
 use crate::error::CliError;
 use crate::output::{print_note, print_warning};
+use crate::released::verdict::needs_new_command;
 use crate::resolve::Named;
 use crate::time::format_time;
 

@@ -8,11 +8,11 @@ use ring_types::Span;
 use super::lookup::find_in;
 use crate::commands::explain::{explain, start_warnings, summary};
 use crate::commands::namespaced::{NamespaceArg, collect_failures};
-use crate::commands::released_verdict::needs_new_command;
 use crate::commands::wait::{START_TIMEOUT, Until, Wait, WaitTarget};
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::output::{Reply, print_data, print_note, print_warning};
+use crate::released::verdict::needs_new_command;
 use crate::resolve::Named;
 use crate::time::parse_duration;
 

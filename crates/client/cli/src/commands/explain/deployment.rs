@@ -8,10 +8,10 @@ use ring_api::query::{HealthCheckQuery, LogQuery};
 use ring_types::{DeploymentStatus, InstanceId, Kind, StopCause};
 
 use super::indexes;
-use crate::commands::released_verdict::{has_no_matching_node, is_worker_done, needs_user_action};
 use crate::commands::scheduled::start_hint;
 use crate::commands::wait::goal::{has_start_problem, is_successful, last_crash};
 use crate::error::CliError;
+use crate::released::verdict::{has_no_matching_node, is_worker_done, needs_user_action};
 use crate::resolve::Named;
 use crate::rows::status_word;
 use crate::text::in_words;

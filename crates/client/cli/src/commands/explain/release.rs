@@ -9,11 +9,11 @@ use ring_types::{DeploymentId, DeploymentStatus, Kind, Name, OnReleaseFailure, R
 use tokio::time::timeout;
 
 use super::deployment::{LAST_LINES, explain, failed_probes, summary};
-use crate::commands::released_verdict::{is_named, needs_new_command};
 use crate::commands::wait::goal::has_own_cause;
 use crate::commands::wait::release::deployments;
 use crate::commands::wait::result::WaitResult;
 use crate::error::{CliError, Exit};
+use crate::released::verdict::{is_named, needs_new_command};
 use crate::resolve::Named;
 use crate::rows::release_title;
 use crate::time::format_time;

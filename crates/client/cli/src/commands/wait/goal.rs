@@ -3,7 +3,7 @@
 use ring_api::model::{Cause, Deployment, ExitStatus, Phase, Verdict};
 use ring_types::{Condition, DeploymentStatus, Kind, StopCause};
 
-use crate::commands::released_verdict::{has_no_matching_node, needs_new_command};
+use crate::released::verdict::{has_no_matching_node, needs_new_command};
 
 /// The goal of a wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

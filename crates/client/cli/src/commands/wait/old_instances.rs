@@ -9,7 +9,7 @@ use ring_api::model::{Deployment, RolloutPhase};
 use ring_types::{Condition, DeploymentId, Kind, Span};
 use tokio::time::Instant;
 
-use crate::commands::released_verdict::is_worker_done;
+use crate::released::verdict::is_worker_done;
 use crate::resolve::Named;
 use crate::text::first_names;
 

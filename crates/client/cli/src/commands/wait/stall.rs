@@ -65,10 +65,10 @@ mod tests {
 
     use super::*;
     use crate::commands::fixtures::{job, worker};
-    use crate::commands::released_verdict;
+    use crate::released;
 
     fn judged(deployment: Deployment) -> [(Deployment, Verdict); 1] {
-        let verdict = released_verdict::verdict(&deployment);
+        let verdict = released::verdict::verdict(&deployment);
         [(deployment, verdict)]
     }
 

@@ -12,8 +12,8 @@ use super::request::{Wait, WaitTarget};
 use super::state::WaitState;
 use super::watcher::DeploymentWatcher;
 use crate::commands::explain::deployment::last_lines;
-use crate::commands::released_verdict;
 use crate::output::{print_note, print_warning};
+use crate::released;
 use crate::resolve::Named;
 
 /// Maximum time for a request that only adds details. A node that does not answer must not delay the result.
@@ -32,8 +32,8 @@ impl Wait<'_> {
             }
             let verdict = match verdict {
                 Some(verdict) => verdict,
-                None if self.until == Until::Done => released_verdict::complete_verdict(self.client, &deployment).await,
-                None => released_verdict::verdict(&deployment),
+                None if self.until == Until::Done => released::verdict::complete_verdict(self.client, &deployment).await,
+                None => released::verdict::verdict(&deployment),
             };
             judged.push((deployment, verdict));
         }

@@ -23,10 +23,6 @@ const MAX_NESTING: usize = 16;
 #[error("the text is larger than {MAX_BODY} bytes after the variables are replaced")]
 pub struct TooLong;
 
-/// The former name of [`ExpandError`].
-#[deprecated(note = "use ExpandError")]
-pub type NotReplaced = ExpandError;
-
 /// Why the variables of a text cannot be replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ExpandError {

@@ -8,8 +8,6 @@ mod statements;
 mod values;
 
 pub(crate) use expand::Expander;
-#[allow(deprecated)]
-pub use expand::NotReplaced;
 pub use expand::{ExpandError, TooLong, Unset, expand, interpolate_text};
 pub use interpolate::{Interpolated, interpolate};
 pub use statements::EnvFileError;

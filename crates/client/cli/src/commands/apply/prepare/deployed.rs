@@ -13,11 +13,11 @@ use crate::commands::image_progress::explain_old_server;
 use crate::error::CliError;
 
 #[derive(Default)]
-pub(super) struct Deployed {
+pub(crate) struct Deployed {
     /// The platforms of the nodes, the most frequent first.
     pub(super) platforms: Vec<String>,
     /// The current version of each name.
-    pub(super) deployments: Vec<Deployment>,
+    pub(crate) deployments: Vec<Deployment>,
     /// The deployed mounts of the deployments that have an upload in the manifest.
     mounts: BTreeMap<FullName, Value>,
     /// Whether each volume has data, by namespace and name.
@@ -65,7 +65,7 @@ impl Deployed {
         Ok(())
     }
 
-    pub(super) fn deployment(&self, name: &FullName) -> Option<&Deployment> {
+    pub(crate) fn deployment(&self, name: &FullName) -> Option<&Deployment> {
         self.deployments.iter().find(|one| name.is(&one.namespace, &one.name))
     }
 

@@ -2,9 +2,8 @@
 //!
 //! All checks precede the first build, and all builds precede the first change of the cluster.
 
-mod continuity;
 mod databases;
-mod deployed;
+pub(crate) mod deployed;
 mod engine_volumes;
 mod images;
 mod modes;
@@ -26,6 +25,7 @@ use super::release;
 use crate::commands::image_progress::until_interrupt;
 use crate::error::CliError;
 use crate::output::{print_note, print_warning};
+use crate::released::continuity;
 use crate::text::first_names;
 
 /// Other manifests need no further request, so they work with all servers and tokens.

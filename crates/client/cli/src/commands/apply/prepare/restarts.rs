@@ -87,7 +87,7 @@ async fn moved_tag(spec: &Specification, current: &Deployment) -> Option<String>
 
 /// A job on a lost node can still run, or have succeeded.
 fn has_failed(job: &Deployment) -> bool {
-    job.kind == Kind::Job && job.status == DeploymentStatus::Failed && !crate::commands::released_verdict::may_change_result(job)
+    job.kind == Kind::Job && job.status == DeploymentStatus::Failed && !crate::released::verdict::may_change_result(job)
 }
 
 fn uses(spec: &Specification, secret: &FullName) -> bool {

@@ -2,14 +2,14 @@
 
 use super::*;
 use crate::commands::fixtures::{job, worker};
-use crate::commands::released_verdict;
+use crate::released;
 
 fn check_released(until: Until, deployment: &Deployment) -> GoalState {
-    check_goal(until, deployment, released_verdict::verdict(deployment))
+    check_goal(until, deployment, released::verdict::verdict(deployment))
 }
 
 fn is_active_by_released(deployment: &Deployment) -> bool {
-    is_active(released_verdict::verdict(deployment))
+    is_active(released::verdict::verdict(deployment))
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn a_job_has_failed_only_when_ring_does_not_run_it_again() {
         (S::Pending, "not_placed"),
         (S::Pending, "dependency_waiting"),
         (S::Pending, "dependency_missing"),
-        // Final only if the dependency has failed permanently: see `released_verdict::complete_verdict`.
+        // Final only if the dependency has failed permanently: see `released::verdict::complete_verdict`.
         (S::Pending, "dependency_failed"),
         (S::InsufficientResources, "insufficient_resources"),
         (S::ConfigError, "config"),

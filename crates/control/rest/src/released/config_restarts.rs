@@ -15,7 +15,7 @@ const AFTER_UPDATE: &str = "a mounted config has changed during an update, so ri
                             for the restart, apply the manifest again when the update has ended";
 
 /// Puts the new versions into the reply. `after` contains the manifest.
-pub(super) async fn restart(
+pub(crate) async fn restart(
     app: &App,
     request: &RequestContext,
     (manifest, after): (&ParsedManifest, &State),

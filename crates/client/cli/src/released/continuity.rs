@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use ring_api::client::{ApplyOptions, Client};
 use serde_json::Value;
 
-use super::deployed::Deployed;
 use crate::commands::apply::loaded::{FullName, LoadedManifest};
+use crate::commands::apply::prepare::deployed::Deployed;
 use crate::commands::apply::release;
 use crate::error::CliError;
 use crate::output::print_warning;
 use crate::text::first_names;
 
 /// Omits the fields that need cluster version 6, unless the cluster has it.
-pub(super) async fn fit_cluster(client: &Client, loaded: &mut LoadedManifest, options: &ApplyOptions) -> Result<(), CliError> {
+pub(crate) async fn fit_cluster(client: &Client, loaded: &mut LoadedManifest, options: &ApplyOptions) -> Result<(), CliError> {
     let is_newer =
         loaded.specs().any(|spec| spec.round_robin || spec.health_checks.iter().any(|one| one.start_interval.is_some()));
     if loaded.project.is_none() || !(is_newer || options.partial) {
@@ -36,7 +36,7 @@ pub(super) async fn fit_cluster(client: &Client, loaded: &mut LoadedManifest, op
 }
 
 /// Services that run without the group stay without it, because they can have their data on different nodes.
-pub(super) async fn keep_ungrouped(client: &Client, loaded: &mut LoadedManifest, deployed: &Deployed) -> Result<(), CliError> {
+pub(crate) async fn keep_ungrouped(client: &Client, loaded: &mut LoadedManifest, deployed: &Deployed) -> Result<(), CliError> {
     let Some(project) = loaded.project.as_ref().map(|project| &project.loaded) else { return Ok(()) };
     let running: Vec<_> = deployed.deployments.iter().filter(|one| project.grouped_for_ports.contains(&one.name)).collect();
     let mut is_grouped = running.is_empty();

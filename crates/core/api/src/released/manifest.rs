@@ -2,8 +2,7 @@
 
 use ring_types::{DeploymentSpec, Specification, Violation};
 
-use super::entries::{ConfigEntry, NamespaceEntry, ParsedDeployment, ParsedManifest};
-use super::syntax::{ManifestError, Node};
+use crate::manifest::{ConfigEntry, ManifestError, NamespaceEntry, Node, ParsedDeployment, ParsedManifest};
 use crate::model::DeploymentOptions;
 
 /// A valid manifest with all defaults filled in.

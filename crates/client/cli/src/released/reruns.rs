@@ -4,14 +4,14 @@ use ring_api::client::{ApplyOptions, Client};
 use ring_api::model::{Applied, ApplyDetails, ApplyOutcome, Deployment, PlannedDeployment};
 use ring_types::{DeploymentId, DeploymentStatus, Kind};
 
-use super::loaded::LoadedManifest;
-use super::release::{apply, plan};
+use crate::commands::apply::loaded::LoadedManifest;
+use crate::commands::apply::release::{apply, plan};
 use crate::commands::deployment::rerun::rerun_job;
 use crate::error::CliError;
 use crate::resolve::Named;
 
 /// Applies the manifest, and runs its finished jobs again. The field `reruns` of the result has their new ids.
-pub(super) async fn apply_and_rerun(
+pub(crate) async fn apply_and_rerun(
     client: &Client,
     loaded: &LoadedManifest,
     options: &ApplyOptions,

@@ -1,0 +1,5 @@
+//! Code that exists only for clusters of released versions.
+
+pub(crate) mod continuity;
+pub(crate) mod reruns;
+pub(crate) mod verdict;
