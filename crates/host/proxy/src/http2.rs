@@ -3,6 +3,8 @@
 //! The proxy uses h2 without hyper, because it needs the ids of streams and informational responses.
 
 mod frames;
+#[cfg(test)]
+mod fuzz_tests;
 mod hpack;
 mod huffman;
 mod stream;

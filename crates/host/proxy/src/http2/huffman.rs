@@ -43,6 +43,19 @@ static CODE: Code = {
     code
 };
 
+#[cfg(test)]
+pub(super) fn encode(text: &[u8]) -> Vec<u8> {
+    let mut bits = Vec::new();
+    for byte in text {
+        let length = usize::from(LENGTHS[usize::from(*byte)]);
+        let from_end = CODE.symbols[..CODE.counts[length]].iter().rev().take_while(|symbol| **symbol != u16::from(*byte)).count();
+        let code = (CODE.ends[length] >> (32 - length)) - 1 - from_end as u64;
+        bits.extend((0..length).rev().map(|bit| (code >> bit) as u8 & 1));
+    }
+    bits.resize(bits.len().next_multiple_of(8), 1);
+    bits.chunks(8).map(|byte| byte.iter().fold(0, |all, bit| all << 1 | bit)).collect()
+}
+
 /// False if a text has only letters, digits, spaces and the commonest punctuation. Each other code starts with seven ones.
 pub(super) fn has_long_code(data: &[u8]) -> bool {
     let mut window = 0_u16;
