@@ -1,5 +1,6 @@
 //! Checks the rules of `docs/architecture.md` that a program can check.
 
+mod mechanisms;
 mod sources;
 
 mod documentation;
