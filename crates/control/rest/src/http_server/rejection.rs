@@ -27,10 +27,38 @@ async fn write_reply(mut tcp: TcpStream, why: &str) -> io::Result<()> {
          content-length: {}\r\nconnection: close\r\n\r\n",
         body.len()
     );
+    // A client that gets a reply before its request takes the connection for broken, and never sees `Retry-After`.
+    let _ = tokio::time::timeout(TIMEOUT / 2, tcp.peek(&mut [0])).await;
     tcp.write_all(&[head.as_bytes(), &body].concat()).await?;
     tcp.shutdown().await?;
     // If a socket is closed with unread data, TCP resets the connection, and the client can lose the reply.
     let mut rest = [0; 4096];
     while tcp.read(&mut rest).await? > 0 {}
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_reply_follows_the_request() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (tcp, _) = listener.accept().await.unwrap();
+        tcp.writable().await.unwrap();
+        let mut reply = Box::pin(write_reply(tcp, "full"));
+        assert!((&mut reply).now_or_never().is_none());
+        let early = rustix::net::recv(&client, &mut [0], rustix::net::RecvFlags::DONTWAIT);
+        assert_eq!(early.unwrap_err(), rustix::io::Errno::AGAIN);
+        client.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
+        client.shutdown().await.unwrap();
+        reply.await.unwrap();
+        let mut text = String::new();
+        client.read_to_string(&mut text).await.unwrap();
+        assert!(text.starts_with("HTTP/1.1 503 ") && text.contains("retry-after: 5"), "{text}");
+    }
 }
