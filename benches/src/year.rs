@@ -19,13 +19,15 @@ use crate::out;
 use crate::ring::NO_LIMITS;
 use crate::stats::median;
 use crate::table::Table;
-use usage::User;
+use usage::{RETENTION, User};
 
 const AGENTS: usize = 20;
 /// Highest number of projects. Each has one schedule, and one release in each round.
 const PROJECTS: usize = 30;
 const READS: usize = 101;
 const CONTROL_RESTARTS: usize = 5;
+/// The longest pace of a round, so that a small year ends early.
+const ROUND: Duration = Duration::from_secs(6);
 const DEADLINE: Duration = Duration::from_mins(5);
 
 /// The totals of the year.
@@ -104,7 +106,8 @@ impl Year<'_> {
         let leader = self.cluster.control(self.leader);
         let mut applies = Vec::new();
         let mut disk = 0;
-        for round in tenth * rounds..(tenth + 1) * rounds {
+        let begin = Instant::now();
+        for (done, round) in (1..).zip(tenth * rounds..(tenth + 1) * rounds) {
             let share = |total: usize| total * round / (rounds * 10)..total * (round + 1) / (rounds * 10);
             applies.extend(self.runtime.block_on(self.user.release(share(self.options.releases)))?);
             self.runtime.block_on(self.user.start_runs(share(self.options.runs)))?;
@@ -118,6 +121,9 @@ impl Year<'_> {
             self.fleet.runtimes().iter().for_each(FakeRuntime::forget_history);
             // Each compaction shrinks the database, so a single value would be arbitrary.
             disk = disk.max(size_of_files(leader.data_dir()));
+            // In a tenth that is shorter than the retention, the first one would keep fewer finished jobs than all later ones.
+            let share = RETENTION.mul_f64(f64::from(done) / rounds as f64).min(ROUND * done);
+            std::thread::sleep(share.saturating_sub(begin.elapsed()));
         }
         out::progress(&format!("{} of 10 tenths are complete", tenth + 1));
         Ok(vec![

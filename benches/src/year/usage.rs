@@ -12,6 +12,8 @@ use serde_json::{Value, json};
 use crate::connection::Connection;
 use crate::ring::NAMESPACE;
 
+/// The shortest one that ring accepts.
+pub(super) const RETENTION: Duration = Duration::from_mins(1);
 const DEADLINE: Duration = Duration::from_mins(5);
 /// Pause between two requests for the progress.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -35,7 +37,7 @@ impl User {
             let id = reply["deployments"][0]["id"].as_str().context("the reply contains no id")?;
             user.schedules.push(format!("/schedules/{id}/run"));
         }
-        let retention = json!({ "finished_jobs": "1m" }).to_string();
+        let retention = json!({ "finished_jobs": format!("{}s", RETENTION.as_secs()) }).to_string();
         connection.send(Method::PUT, &format!("/namespaces/{NAMESPACE}/retention"), retention).await?.success()?;
         Ok(user)
     }
