@@ -161,6 +161,7 @@ pub(super) fn run(settings: &NodeSettings, command: NodeCommand) -> ExitCode {
 fn release_free_memory() {
     use tikv_jemalloc_ctl::{background_thread, max_background_threads};
 
+    librocksdb_sys::return_large_blocks();
     // This creates the arena for blocks of 8 MiB and more, such as those of argon2. It returns them immediately only if it is
     // older than the background thread.
     drop(std::hint::black_box(Vec::<u8>::with_capacity(8 << 20)));
