@@ -1,10 +1,9 @@
 //! Generates Rust code from all files below `/proto`, without `protoc`.
 
-use std::env;
 use std::error::Error;
 use std::fmt::Write;
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{env, fs};
 
 use protox::prost_reflect::DescriptorPool;
 use protox::prost_reflect::prost_types::FileDescriptorSet;

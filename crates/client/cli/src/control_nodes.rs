@@ -6,10 +6,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures::future::join_all;
-use ring_api::API_PORT;
 use ring_api::client::{BY_HOST, Client, ClientError, ClientTimeouts, Hosts, Trust};
-use ring_api::is_loopback;
 use ring_api::model::ClusterStatus;
+use ring_api::{API_PORT, is_loopback};
 use ring_types::Span;
 use url::Url;
 

@@ -1,9 +1,8 @@
 //! Tests of the commands that users of Docker, Nomad and kubectl expect, against simulated control nodes.
 
 use std::process::{Command, Stdio};
-use std::sync::Arc;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use crate::support::{Answer, Cut, Home, Request, Stub, finish};

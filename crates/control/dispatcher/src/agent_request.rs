@@ -19,8 +19,7 @@ use tonic::Status;
 
 use super::session_locator::SessionLocator;
 use super::{Peers, SessionRegistry};
-use crate::request_error::AgentRequestError;
-use crate::request_error::{ANSWER_TIMEOUT, with_timeout};
+use crate::request_error::{ANSWER_TIMEOUT, AgentRequestError, with_timeout};
 
 /// Additional time that a control node waits for an answer through another control node.
 pub(super) const FORWARD_EXTRA: Duration = Duration::from_secs(1);

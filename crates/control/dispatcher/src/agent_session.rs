@@ -20,15 +20,10 @@ use super::admission::{Applicant, Caller};
 use super::assignments::AssignmentSet;
 use super::change_notifier::{ChangeSet, Subscription, Topic};
 use super::claim_window::{Ticket, TicketRequest};
-use super::claims;
-use super::control_addresses;
-use super::drain_on_stop;
-use super::ingress;
-use super::log_search;
-use super::network;
 use super::released::downgrade_node_info;
 use super::session_context::SessionContext;
 use super::session_registry::{AgentSender, SessionGuard, SessionItem};
+use super::{claims, control_addresses, drain_on_stop, ingress, log_search, network};
 use crate::session_end::SessionEnd;
 
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);

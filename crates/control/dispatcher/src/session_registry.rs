@@ -8,8 +8,7 @@ use std::time::Duration;
 use ring_proto::agent::v1::control_message::Message;
 use ring_proto::agent::v1::{Answer, ControlMessage, LogCredit, LogLine, Question, StreamCancel, StreamEnd, exec_output};
 use ring_types::NodeId;
-use tokio::sync::mpsc;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 

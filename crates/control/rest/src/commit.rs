@@ -15,12 +15,10 @@ use ring_state::{AuditContext, AuditRecord, AuditedCommand, Command, RefusalCode
 use ring_store::Committed;
 use ring_types::{Name, RequestId, Rule};
 
-use super::App;
-use super::audit;
 use super::auth::Caller;
 use super::error::{ApiError, Result};
 use super::limit::Weight;
-use super::telemetry;
+use super::{App, audit, telemetry};
 
 /// Longest idempotency key in bytes.
 const MAX_KEY: usize = 255;

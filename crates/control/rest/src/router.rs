@@ -13,14 +13,12 @@ use futures::FutureExt;
 use ring_api::errors::ErrorCode;
 use tower::ServiceExt as _;
 
-use super::App;
 use super::auth::authorize;
 use super::body_timeout::BodyTimeout;
 use super::dashboard::Dashboard;
 use super::error::ApiError;
-use super::limit;
-use super::routes;
 use super::telemetry::with_traces;
+use super::{App, limit, routes};
 
 /// Longest time until the reply starts, without the time for the request body. Streams can continue after it.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(30);

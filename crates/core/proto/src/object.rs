@@ -1,13 +1,13 @@
 //! Conversion of the objects in the replicated state.
 
 use ring_state::{
-    Account, ApiToken, AuditContext, AuditEntry, AuditObject, AuditRecord, CaPhase, CaRotation, Clock, ClusterMeta,
-    ClusterVersionRow, Config, DataKey, Deployment, Drain, Drill, Event, EventKind, EventLevel, FailedStart, FailedStarts,
-    Instance, JoinRole, JoinToken, Member, MemberState, Migration, Namespace, Node, PastRequest, PlacementFailure, PlainId,
-    PlainObject, PreviousVersion, RegistryPassword, RejectedNodes, RejectionReason, Role, RolloutPhase, Run, RuntimeOutage,
-    Scale, ScheduleProgress, Secret, SlotHome, Volume,
+    Account, ApiToken, AuditContext, AuditEntry, AuditObject, AuditRecord, CaPhase, CaRotation, Canary, CanaryStep, Cause, Clock,
+    ClusterMeta, ClusterVersionRow, Config, DataKey, Deployment, Drain, Drill, Event, EventKind, EventLevel, FailedStart,
+    FailedStarts, Instance, JoinRole, JoinToken, Member, MemberState, Migration, Namespace, Node, PastRequest, Phase,
+    PlacementFailure, PlainId, PlainObject, PreviousVersion, RegistryPassword, RejectedNodes, RejectionReason, Role,
+    RolloutPhase, Run, RuntimeOutage, Scale, ScheduleProgress, Secret, SecretHistory, SecretValue, SkippedVersion, SlotHome,
+    Verdict, Volume,
 };
-use ring_state::{Canary, CanaryStep, Cause, Phase, SecretHistory, SecretValue, SkippedVersion, Verdict};
 use ring_types::{Condition, DeploymentStatus};
 
 message! {

@@ -11,8 +11,7 @@ use http_body_util::{BodyExt, Collected, Limited};
 use prost::Message;
 use reqwest::Client;
 use ring_api::client::{Route, http_client};
-use ring_api::tls::System;
-use ring_api::tls::client_config;
+use ring_api::tls::{System, client_config};
 
 use crate::otlp::common::v1::InstrumentationScope;
 use crate::otlp::resource::v1::Resource;

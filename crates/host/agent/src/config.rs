@@ -9,8 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use ring_runtime::{ClusterNetwork, Ingress, Runtime};
 use ring_state::HostFingerprint;
-use ring_types::Backoff;
-use ring_types::{NodeCapacity, NodeId};
+use ring_types::{Backoff, NodeCapacity, NodeId};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 

@@ -5,9 +5,8 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ring_types::Backoff;
 use ring_types::network::{NetworkUpdate, NetworkView, NodeNetwork, TunnelStatus, subnet_of};
-use ring_types::{InstanceId, RuntimeKind, UpdatePolicy};
+use ring_types::{Backoff, InstanceId, RuntimeKind, UpdatePolicy};
 use tokio::net::UnixListener;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{sleep, sleep_until, timeout};

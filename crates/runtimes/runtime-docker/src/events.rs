@@ -9,8 +9,7 @@ use bollard::query_parameters::EventsOptions;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use ring_runtime::{Hint, now};
-use ring_types::Backoff;
-use ring_types::Timestamp;
+use ring_types::{Backoff, Timestamp};
 use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 

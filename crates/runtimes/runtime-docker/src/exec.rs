@@ -16,8 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bollard::errors::Error;
-use bollard::exec::StartExecOptions;
-use bollard::exec::StartExecResults;
+use bollard::exec::{StartExecOptions, StartExecResults};
 use bollard::models::{ContainerInspectResponse, ExecConfig};
 use ring_runtime::{ExecRequest, ExecSession, Observed, RuntimeError, RuntimeErrorKind, TerminalSize};
 use ring_types::InstanceId;

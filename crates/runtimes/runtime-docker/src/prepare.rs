@@ -12,10 +12,9 @@ use tokio::join;
 use crate::client::{FILES_TIMEOUT, error_message, status};
 use crate::config::Engine;
 use crate::containers::Containers;
-use crate::create;
 use crate::fit::fit;
 use crate::image::{self, ImageRequest, Images, LocalImage};
-use crate::{devices, health, labels, mounts, network, other_nodes};
+use crate::{create, devices, health, labels, mounts, network, other_nodes};
 
 /// Label with the registry digest of the container's image.
 const DIGEST: &str = "ring_image_digest";

@@ -4,9 +4,8 @@
 //! requests get one. An instance in the cluster network always has a leaf group of cgroup v2 below the group of its address. A process has
 //! only one group in each hierarchy, so the leaf also holds the limits of cgroup v2.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use ring_runtime::priority::{DEFAULT_CPU_WEIGHT, Priority, host_memory};
 use ring_types::InstanceId;

@@ -2,11 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::fmt;
-use std::fs;
-use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
+use std::{fmt, fs, io};
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;

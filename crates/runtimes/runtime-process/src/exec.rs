@@ -31,8 +31,7 @@ use crate::mounts;
 use crate::observe::State;
 use crate::record::{self, Record};
 use frame::Frame;
-use ring_runtime_host::proc::ProcessId;
-use ring_runtime_host::proc::wait_exit;
+use ring_runtime_host::proc::{ProcessId, wait_exit};
 
 /// Last argument of a shim that runs a command in an instance.
 pub(crate) const EXEC: &str = "exec";

@@ -7,8 +7,7 @@ use std::time::Instant;
 
 use crate::common::{hinted, id, kill, launch, lines, open, outcome, printed, record, shell, texts, workload};
 use futures::StreamExt;
-use ring_runtime::conformance;
-use ring_runtime::{LogRequest, LogSource, Observed, Runtime, RuntimeErrorKind};
+use ring_runtime::{LogRequest, LogSource, Observed, Runtime, RuntimeErrorKind, conformance};
 use ring_types::{Cpu, ExitOutcome, Memory, Span, StartFailure, UnknownExit};
 
 const FOLLOW: LogRequest = LogRequest { tail: None, since: None, follow: true };

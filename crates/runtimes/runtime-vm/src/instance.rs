@@ -6,10 +6,9 @@ pub(crate) mod record;
 pub(crate) mod secret_files;
 
 use std::collections::HashSet;
-use std::fs;
-use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::{fs, io};
 
 use ring_runtime::{AnonymousVolumes, FoundInstance, Observed, RuntimeError, RuntimeErrorKind, remove_all};
 use ring_runtime_host::locks::Locks;

@@ -43,11 +43,10 @@ mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
-use std::fmt;
-use std::io;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::time::Duration;
+use std::{fmt, io};
 
 use ipnet::Ipv4Net;
 use ring_host_network::forwarding::{Forwarding, User};

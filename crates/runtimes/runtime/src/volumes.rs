@@ -1,10 +1,8 @@
 //! Directories with the data of named volumes.
 
-use std::fmt;
-use std::fs;
-use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
+use std::{fmt, fs, io};
 
 use ring_support::files::sync_dir;
 use ring_types::{Name, VolumeId};

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use reqwest::StatusCode;
-use ring_api::client::ClientError;
-use ring_api::client::{Route, http_client};
+use ring_api::client::{ClientError, Route, http_client};
 use ring_api::errors::ErrorCode;
 use ring_api::problem::Problem;
 use ring_types::root_cause;

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use ring_types::Backoff;
-use ring_types::Span;
+use ring_types::{Backoff, Span};
 
 /// Retry settings of deliveries.
 #[derive(Clone, Debug)]

@@ -10,12 +10,11 @@ use ring_api::errors::ErrorCode;
 
 use super::table::{AccessRule, access_rule, methods};
 use super::{Caller, Verb, hash_of, hide_foreign_names};
-use crate::App;
 use crate::audit::{RejectedRequest, RequestInfo};
 use crate::body::BufferedBody;
-use crate::clock;
 use crate::error::{ApiError, RejectedByLog, Result};
 use crate::state_view::StateView;
+use crate::{App, clock};
 
 /// Passes a request to its handler if the route allows its caller.
 pub(crate) async fn authorize(State(app): State<App>, mut request: Request, next: Next) -> Response {

@@ -6,13 +6,12 @@ use axum::extract::{ConnectInfo, Request};
 use axum::response::Response;
 use ring_types::TokenId;
 
-use crate::App;
 use crate::auth::{Caller, bearer, hash_of};
 use crate::client_subnet::ClientSubnet;
-use crate::clock;
 use crate::error::{ApiError, Result};
 use crate::rate_limit::retry_after_seconds;
 use crate::rejection_metrics::Limit;
+use crate::{App, clock};
 
 /// Counts a request.
 ///

@@ -5,11 +5,9 @@ use std::time::Duration;
 use reqwest::{Client, RequestBuilder, StatusCode};
 use ring_api::client::{Route, http_client};
 use ring_api::is_loopback;
-use ring_api::tls::client_config;
-use ring_api::tls::{self, System, TlsFailure, authorities};
+use ring_api::tls::{self, System, TlsFailure, authorities, client_config};
 use ring_state::TrustedIssuer;
-use ring_types::without_error_number;
-use ring_types::{causes, root_cause};
+use ring_types::{causes, root_cause, without_error_number};
 use serde::Deserialize;
 use url::Url;
 

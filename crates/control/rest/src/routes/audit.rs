@@ -8,12 +8,11 @@ use ring_types::Name;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
-use crate::App;
 use crate::auth::Caller;
 use crate::body::{Id, Json};
 use crate::error::{ApiError, Result};
 use crate::state_view::{Query, StateView};
-use crate::view;
+use crate::{App, view};
 
 /// Number of records without `limit`.
 const DEFAULT: u32 = 100;

@@ -12,13 +12,11 @@ use ring_types::{MemberId, NodeStatus};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
-use crate::App;
-use crate::audit;
 use crate::body::{Body, Id, Json};
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
 use crate::state_view::StateView;
-use crate::view;
+use crate::{App, audit, view};
 
 /// A leader that was confirmed by a quorum within this time counts as able to commit.
 const QUORUM_MAX_AGE: Duration = Duration::from_secs(3);

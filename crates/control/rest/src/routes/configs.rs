@@ -12,10 +12,9 @@ use utoipa_axum::routes;
 
 use super::resource::{Change, Served, find_visible};
 use super::resource_openapi::Descriptions;
-use crate::App;
 use crate::body::{Body, Id, Json};
 use crate::error::{ApiError, Result};
-use crate::view;
+use crate::{App, view};
 
 impl Served for model::Config {
     type Row = Config;

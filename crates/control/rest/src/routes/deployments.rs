@@ -13,14 +13,13 @@ use ring_types::{DeploymentId, DeploymentStatus, Name};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
-use crate::App;
 use crate::auth::Caller;
 use crate::body::{Id, Json};
 use crate::commit::RequestContext;
 use crate::conditional::ConditionalRead;
 use crate::error::{ApiError, Result};
 use crate::state_view::{Query, StateView};
-use crate::view;
+use crate::{App, view};
 
 /// Number of ended indexes of a parallel job in the brief list of its instances.
 const LISTED_INDEXES: usize = 100;

@@ -17,12 +17,11 @@ use utoipa_axum::routes;
 use super::deployments::find;
 use super::sse::{self, EventSource, StreamItem};
 use super::stream_auth::StreamAuthorization;
-use crate::App;
 use crate::auth::{Caller, Verb};
 use crate::body::{Id, Json};
 use crate::error::Result;
 use crate::state_view::{Query, StateView};
-use crate::view;
+use crate::{App, view};
 
 /// The routes of this file, grouped by path.
 pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {

@@ -21,14 +21,13 @@ use utoipa_axum::routes;
 
 use super::deployments::find;
 use super::stream_auth::StreamAuthorization;
-use crate::App;
-use crate::audit;
 use crate::auth::{Caller, Verb};
 use crate::body::Id;
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
 use crate::state_view::{Query, StateView};
 use crate::view::transfer::node_name;
+use crate::{App, audit};
 pub(super) use relay::ExecRelay;
 
 /// Longest program name in the audit log, in characters.

@@ -15,12 +15,11 @@ use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
 use super::deployments::find;
-use crate::App;
 use crate::auth::Caller;
 use crate::body::{Id, Json};
 use crate::error::Result;
 use crate::state_view::{Query, StateView};
-use crate::view;
+use crate::{App, view};
 
 /// Number of results without `limit`.
 const LIMIT: u32 = 100;

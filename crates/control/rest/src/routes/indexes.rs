@@ -11,13 +11,12 @@ use utoipa_axum::routes;
 
 use super::deployments::find;
 use super::restart_rollback::replace;
-use crate::App;
 use crate::auth::Caller;
 use crate::body::{Id, Json};
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
 use crate::state_view::{Query, StateView};
-use crate::view;
+use crate::{App, view};
 
 /// The routes of this file, grouped by path.
 pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {

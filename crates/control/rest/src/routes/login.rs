@@ -12,14 +12,12 @@ use ring_types::{Name, Revision, Timestamp, TokenId};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
-use crate::App;
 use crate::auth::{Caller, SESSION_LIFE, hash_of, new_session_token};
 use crate::body::{Body, Json};
-use crate::clock;
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
 use crate::rejection_metrics::Limit;
-use crate::view;
+use crate::{App, clock, view};
 
 /// The routes of this file, grouped by path.
 pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {

@@ -28,13 +28,12 @@ use utoipa_axum::routes;
 use super::deployments::find;
 use super::sse;
 use super::stream_auth::StreamAuthorization;
-use crate::App;
-use crate::audit;
 use crate::auth::{Caller, Verb};
 use crate::body::Id;
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
 use crate::state_view::{Query, StateView};
+use crate::{App, audit};
 
 /// The routes of this file, grouped by path.
 pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {

@@ -8,10 +8,9 @@ use ring_api::model::Health;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
-use crate::App;
 use crate::body::{Id, Json};
 use crate::error::{ApiError, Result};
-use crate::{metrics, openapi as description};
+use crate::{App, metrics, openapi as description};
 
 fn health(app: &App, status: &str) -> Json<Health> {
     let version = env!("CARGO_PKG_VERSION").to_owned();

@@ -12,13 +12,12 @@ use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
 use super::stopping::reject_while_stopping;
-use crate::App;
 use crate::auth::Caller;
 use crate::body::{Body, Id, Json};
 use crate::commit::{self, RequestContext};
 use crate::error::{ApiError, Result};
 use crate::state_view::{Query, StateView};
-use crate::view;
+use crate::{App, view};
 
 /// The routes of this file, grouped by path.
 pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {

@@ -9,13 +9,12 @@ use ring_types::{NodeId, Rule, Span};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
-use crate::App;
 use crate::auth::Caller;
 use crate::body::{Body, Id, Json};
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
 use crate::state_view::{Query, StateView};
-use crate::view;
+use crate::{App, view};
 
 /// Longest time for jobs on a drained node if the request contains no deadline.
 const DRAIN_DEADLINE: Span = Span::seconds(3600);

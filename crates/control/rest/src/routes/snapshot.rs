@@ -15,13 +15,11 @@ use tokio_util::sync::CancellationToken;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
-use crate::App;
-use crate::audit;
 use crate::auth::Caller;
-use crate::clock;
 use crate::commit::RequestContext;
 use crate::error::Result;
 use crate::state_view::StateView;
+use crate::{App, audit, clock};
 
 /// Size of a chunk, and the number of chunks that can wait for the connection.
 const PIECE: usize = 64 << 10;

@@ -9,11 +9,10 @@ use ring_state::State;
 use ring_store::Store;
 use ring_types::{DeploymentId, Timestamp};
 
-use crate::App;
 use crate::auth::{Caller, Resource, Verb};
-use crate::clock;
 use crate::error::{ApiError, Result};
 use crate::limit::StreamPermit;
+use crate::{App, clock};
 
 /// The authorization of a stream for deployments.
 pub(super) struct StreamAuthorization {

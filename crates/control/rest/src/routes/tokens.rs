@@ -5,19 +5,16 @@ use ring_api::errors::ErrorCode;
 use ring_api::model::{self, CreateToken, ObjectReply, RevisionReply};
 use ring_ca::ids;
 use ring_state::{ApiToken, Command, Role, State, TokenRotation};
-use ring_types::Rule;
-use ring_types::{Revision, Timestamp, TokenId, Violation};
+use ring_types::{Revision, Rule, Timestamp, TokenId, Violation};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
-use crate::App;
 use crate::auth::{Caller, derive_api_token, hash_of, scopes};
 use crate::body::{Body, Id, Json};
-use crate::clock;
 use crate::commit::{self, RequestContext};
 use crate::error::{ApiError, Result};
 use crate::state_view::StateView;
-use crate::view;
+use crate::{App, clock, view};
 
 /// The routes of this file, grouped by path.
 pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {

@@ -12,13 +12,12 @@ use ring_webhooks::check_url;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
-use crate::App;
 use crate::auth::Caller;
 use crate::body::{Body, Id, Json};
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
 use crate::state_view::{Query, StateView};
-use crate::view;
+use crate::{App, view};
 
 /// Longest secret in bytes.
 const MAX_SECRET: usize = 1024;

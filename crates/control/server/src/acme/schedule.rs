@@ -1,8 +1,7 @@
 //! Decides the next step for each host, and its time. All functions are pure.
 
 use ring_state::{Certificate, CertificateFailure, IssuedCertificate};
-use ring_types::Backoff;
-use ring_types::{Name, Span, Timestamp};
+use ring_types::{Backoff, Name, Span, Timestamp};
 use sha2::{Digest, Sha256};
 
 /// Concurrent attempts. Hosts with and without a stored failure each have this number, so neither group blocks the other.

@@ -12,8 +12,7 @@ use http_body_util::{BodyExt, Full};
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient, Problem};
 use reqwest::{Client, ClientBuilder};
 use ring_api::client::{Route, http_client};
-use ring_api::tls::client_config;
-use ring_api::tls::{CertificatePolicy, System, authorities};
+use ring_api::tls::{CertificatePolicy, System, authorities, client_config};
 use ring_types::Span;
 use rustls::crypto::CryptoProvider;
 

@@ -39,8 +39,7 @@ use super::removal_watch::RemovalWatch;
 use super::renewal::LocalSigner;
 use super::rotation::MemberRotation;
 use super::threads::Threads;
-use super::{AgentHost, NodeError};
-use super::{dashboard, peer_discovery, promotion};
+use super::{AgentHost, NodeError, dashboard, peer_discovery, promotion};
 use crate::services::{ClusterApi, EnrolError, HostEnroller, JoinApi};
 
 /// The identity, keys and settings from which a control node is built.

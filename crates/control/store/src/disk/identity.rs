@@ -1,10 +1,9 @@
 //! The data directory of a member: its owner, its lock and its subdirectories.
 
 use std::fs::{self, File, TryLockError};
-use std::io;
 use std::path::{Path, PathBuf};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use ring_support::files;
 use ring_types::{ClusterId, MemberId};

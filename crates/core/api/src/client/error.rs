@@ -1,7 +1,6 @@
 //! Errors of the REST client.
 
-use ring_types::causes;
-use ring_types::without_error_number;
+use ring_types::{causes, without_error_number};
 
 use crate::errors::ErrorCode;
 use crate::problem::Problem;

@@ -14,7 +14,7 @@ pub enum Route {
     Direct,
 }
 
-/// Starts a client that follows no redirects, because they would carry credentials or requests to a server that nobody has named.
+/// Starts a client that follows no redirects, because they would carry credentials or requests to a server that no user has named.
 pub fn http_client(route: Route) -> ClientBuilder {
     let builder = Client::builder().redirect(Policy::none()).user_agent(concat!("ring/", env!("CARGO_PKG_VERSION")));
     match route {

@@ -13,10 +13,9 @@ use uuid::Uuid;
 use super::Client;
 use super::error::{ClientError, Failure, reason};
 use super::proxy::Proxy;
-use crate::IDEMPOTENCY_KEY;
 use crate::errors::ErrorCode;
 use crate::problem::{self, Problem};
-use crate::tls;
+use crate::{IDEMPOTENCY_KEY, tls};
 
 /// A request that can be sent repeatedly.
 pub(super) struct Request<'a> {

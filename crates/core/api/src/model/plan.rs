@@ -4,8 +4,7 @@ use ring_types::{DeploymentId, Kind};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::words;
-use super::{ApplyOutcome, ApplyReply};
+use super::{ApplyOutcome, ApplyReply, words};
 
 /// Placeholder for secret values.
 pub const NOT_SHOWN: &str = "(not shown)";

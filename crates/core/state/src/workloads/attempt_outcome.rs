@@ -85,8 +85,10 @@ impl Instance {
 
 #[cfg(test)]
 mod tests {
-    use ring_types::{DeploymentId, Epoch, Generation, InstanceId, Kind, Name, NodeId, OnNodeLoss, Revision, RuntimeKind};
-    use ring_types::{Timestamp, UnknownExit};
+    use ring_types::{
+        DeploymentId, Epoch, Generation, InstanceId, Kind, Name, NodeId, OnNodeLoss, Revision, RuntimeKind, Timestamp,
+        UnknownExit,
+    };
     use uuid::Uuid;
 
     use super::*;

@@ -7,9 +7,8 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::Backoff;
 use crate::outcome::status::words;
-use crate::{Cpu, Memory, Span};
+use crate::{Backoff, Cpu, Memory, Span};
 
 /// Value of an environment variable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,11 +5,10 @@
 //! finds a missing disk whose mount point has files.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::SystemTime;
+use std::{fs, io};
 
 use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload, now};
 use ring_types::{DeploymentId, Kind, MountSpec, Permission, Specification, StartFailure, Timestamp};

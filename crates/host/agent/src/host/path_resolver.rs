@@ -5,11 +5,10 @@
 //! pool of the async runtime, which also writes the ledger and would wait for them on shutdown.
 
 use std::collections::HashMap;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 use futures::FutureExt;
 use futures::future::Shared;

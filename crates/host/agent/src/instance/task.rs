@@ -10,12 +10,10 @@ mod watch;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
-use ring_runtime::AnonymousVolumes;
-use ring_runtime::{ExecSession, Observed, Runtime, RuntimeError, RuntimeErrorKind, now};
+use ring_runtime::{AnonymousVolumes, ExecSession, Observed, Runtime, RuntimeError, RuntimeErrorKind, now};
 use ring_state::InstanceReport;
 use ring_support::jitter;
-use ring_types::{Feature, Goal, InstanceId, RuntimeKind, Span};
-use ring_types::{Name, Specification};
+use ring_types::{Feature, Goal, InstanceId, Name, RuntimeKind, Span, Specification};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::context::Context;

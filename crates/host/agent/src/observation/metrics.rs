@@ -7,8 +7,7 @@ use ring_types::network::TunnelStatus;
 use ring_types::{InstanceId, Timestamp};
 use tokio::time::{Instant, timeout_at};
 
-use super::stats_cache::DEADLINE;
-use super::stats_cache::Targets;
+use super::stats_cache::{DEADLINE, Targets};
 use crate::context::Context;
 use crate::instance::instances::Instances;
 

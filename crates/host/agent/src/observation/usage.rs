@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt as _;
-use futures::stream;
+use futures::{StreamExt as _, stream};
 use ring_proto::agent::v1::InstanceUsage;
 use ring_runtime::Runtime;
 use ring_types::InstanceId;

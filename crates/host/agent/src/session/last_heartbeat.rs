@@ -3,11 +3,10 @@
 //! All times count from the boot of the host and include suspended time. Changes of the system clock do not affect them. An
 //! answered heartbeat counts from the time when it was sent.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
+use std::{fs, io};
 
 use ring_support::files::NewFile;
 use ring_types::Span;

@@ -7,8 +7,9 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt, lchown, symlin
 use std::path::{Path, PathBuf};
 
 use rustix::buffer::spare_capacity;
-use rustix::fs::{AtFlags, CWD, FileType, Mode, Timespec, Timestamps, XattrFlags};
-use rustix::fs::{lgetxattr, llistxattr, lsetxattr, mknodat, syncfs, utimensat};
+use rustix::fs::{
+    AtFlags, CWD, FileType, Mode, Timespec, Timestamps, XattrFlags, lgetxattr, llistxattr, lsetxattr, mknodat, syncfs, utimensat,
+};
 use rustix::io::Errno;
 
 /// Creates `to` as a copy of the directory `from`, and returns when it is on disk. Omits devices and sockets, because

@@ -1,10 +1,9 @@
 //! Mounts virtiofs shares and tmpfs file systems.
 
 use std::ffi::CString;
-use std::fs;
-use std::io;
 use std::os::fd::AsRawFd;
 use std::path::{Component, Path, PathBuf};
+use std::{fs, io};
 
 use ring_guest::{Mount, Tmpfs, WorkloadSpec};
 use rustix::fs::{StatVfsMountFlags, statvfs};

@@ -1,12 +1,11 @@
 //! Creates the root file system of the workload: an overlay in memory over the read-only disk.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use std::{fs, io};
 
 use ring_guest::{StartError, StartStep};
 use rustix::fs::{CWD, Mode, OFlags, openat};

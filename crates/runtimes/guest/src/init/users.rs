@@ -1,8 +1,7 @@
 //! Resolves users and groups with the files of the image.
 
-use std::fmt;
-use std::fs;
 use std::str::FromStr;
+use std::{fmt, fs};
 
 /// User and groups of a process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -8,8 +8,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::StreamExt;
-use futures::stream;
+use futures::{StreamExt, stream};
 use ring_guest::{EXEC_WINDOW, Exec, MAX_CHUNK, Source, TerminalSize as GuestSize, ToGuest, ToHost};
 use ring_runtime::{ExecEvent, ExecInput, ExecRequest, ExecSession, RuntimeError, RuntimeErrorKind, TerminalSize};
 use tokio::sync::{Semaphore, mpsc};

@@ -1,10 +1,9 @@
 //! Creates a read-only ext4 file system from a directory.
 
 use std::collections::HashSet;
-use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use ring_host_network::program::find_program;
 use tokio::process::Command;

@@ -19,8 +19,7 @@ use ring_runtime_host::dir_watch::DirWatch;
 use ring_runtime_host::proc::{self, ProcessId};
 use tokio::process::Command;
 
-use crate::host::punch_hole;
-use crate::host::spawn;
+use crate::host::{punch_hole, spawn};
 use crate::instance::layout::InstanceDir;
 
 /// Number of bytes that stay in a file. Between two checks, the file can exceed this.

@@ -1,10 +1,9 @@
 //! Counts the resources of a process, its network and its directories.
 
-use std::fmt;
-use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
+use std::{fmt, fs};
 
 use crate::vm::world::World;
 

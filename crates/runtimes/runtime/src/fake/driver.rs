@@ -8,9 +8,8 @@ use futures::stream::{self, BoxStream};
 use ring_types::{ExitOutcome, InstanceId, Kind, RuntimeKind, RuntimeReport, Span, Timestamp};
 use tokio::sync::broadcast::error::RecvError;
 
-use super::exec;
 use super::script::{FakeCall, FakeScript, FakeStart};
-use super::{FakeRuntime, World};
+use super::{FakeRuntime, World, exec};
 use crate::{
     AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, ImageCheck, InstanceStats, LogLine, LogRequest,
     NativeHealth, Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload,

@@ -3,8 +3,7 @@
 use ring_api::client::{Client, ClientError};
 use ring_api::model::{Deployment, Release};
 use ring_api::query::DeploymentQuery;
-use ring_types::Backoff;
-use ring_types::{DeploymentStatus, Kind, OnReleaseFailure, ReleaseStatus};
+use ring_types::{Backoff, DeploymentStatus, Kind, OnReleaseFailure, ReleaseStatus};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::sleep;

@@ -10,14 +10,13 @@ use ring_state::{Command, Deployment, DeploymentChange, DeploymentOutcome, Entry
 use ring_types::{Name, Revision};
 
 use super::{apply_outcome, crowding, data_warnings, missing_references, namespaces, removals, stale_nodes};
-use crate::clock;
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
 use crate::routes::volumes::warnings as volume_warnings;
-use crate::view;
 use crate::view::differences::{changed_fields, changed_files, changed_password, contents, new_fields, stored_contents};
 use crate::view::field_changes::{added, changes};
 use crate::view::release_changes::applied_release;
+use crate::{clock, view};
 
 /// Applies `command` to a copy of `before` and describes the result.
 pub(super) fn plan(before: &State, manifest: &ParsedManifest, request: &RequestContext, command: Command) -> Result<PlanDetails> {

@@ -1,11 +1,10 @@
 //! Deletes the unpacked uploads and the links of single files that no instance needs.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use std::{fs, io};
 
 use ring_folder_copy::upload::Unpacked;
 

@@ -1,9 +1,8 @@
 //! Brings the named volumes of an instance up to date with its uploads.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use ring_folder_copy::upload::{
     Merge, MergeError, MountPoint, Policy, Version, create_mount_points, is_interrupted, link_file, recover,

@@ -11,8 +11,7 @@ use tokio::time::timeout;
 
 use super::candidates::{Candidate, Class, Inventory, candidates};
 use super::records::EngineRecords;
-use super::request::Assigned;
-use super::request::Request;
+use super::request::{Assigned, Request};
 use super::{Disks, MAX_REQUESTS};
 
 /// Longest time between two clean-ups.

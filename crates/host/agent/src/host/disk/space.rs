@@ -8,8 +8,7 @@ use ring_types::RuntimeKind;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
-use super::measurements::Measured;
-use super::measurements::Space;
+use super::measurements::{Measured, Space};
 use super::request::Request;
 use super::{Disks, lock};
 

@@ -5,7 +5,7 @@ mod http;
 mod native;
 mod target;
 
-use ring_types::{CheckSpec, Probe, Span, Specification, Timestamp};
+use ring_types::{CheckSpec, Probe, Span};
 use tokio::time::timeout;
 
 pub(super) use self::target::ProbeOutcome;

@@ -4,10 +4,9 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt as _;
-use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
 use ring_runtime::{ImageCheck, now};
 use ring_state::routed_ports;
 use ring_types::{CheckSpec, Health, Probe, Span, Specification, Timestamp};

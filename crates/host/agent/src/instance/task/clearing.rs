@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use ring_runtime::{Observed, RuntimeError};
 use ring_support::jitter;
-use ring_types::Backoff;
-use ring_types::InstanceState;
+use ring_types::{Backoff, InstanceState};
 use tokio::time::{Instant, sleep_until};
 
 use super::{Clearing, InstanceTask};

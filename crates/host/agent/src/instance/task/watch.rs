@@ -8,14 +8,12 @@ use ring_runtime::{Observed, RuntimeError, RuntimeErrorKind};
 use ring_types::{ExitOutcome, Goal, UnknownExit};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::Clearing;
-use super::InstanceTask;
+use super::{Clearing, InstanceTask};
 use crate::instance::desired::Desired;
 use crate::instance::health::{ProbeTarget, Prober};
 use crate::instance::mailbox::Presence;
 use crate::instance::record::{Phase, Record};
-use crate::instance::step::is_probed;
-use crate::instance::step::report_while_blocked;
+use crate::instance::step::{is_probed, report_while_blocked};
 
 /// Time for a working runtime to return the exit status, before the agent reports the end of a process without it.
 const EXIT_STATUS_DELAY: Duration = Duration::from_secs(1);

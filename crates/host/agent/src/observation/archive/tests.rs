@@ -4,8 +4,7 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 
 use ring_runtime::{FakeRuntime, LogSource, Workload};
-use ring_types::{DeploymentId, Name, Revision};
-use ring_types::{Generation, Kind, Memory, RuntimeKind, Span, Specification};
+use ring_types::{DeploymentId, Generation, Kind, Memory, Name, Revision, RuntimeKind, Span, Specification};
 use tempfile::TempDir;
 use uuid::Uuid;
 

@@ -2,9 +2,8 @@
 //!
 //! Podman reads several files. It searches for the repository, then for each parent namespace, and then for the registry.
 
-use std::env;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{env, io};
 
 use docker_credential::{CredentialRetrievalError, DockerCredential, get_credential_from_reader};
 use serde_json::{Map, Value, json};

@@ -4,8 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use ring_runtime::FakeRuntime;
-use ring_types::{CheckAction, Kind, Name};
-use ring_types::{InstanceId, NetworkMode, RuntimeKind};
+use ring_types::{CheckAction, InstanceId, Kind, Name, NetworkMode, RuntimeKind, Specification, Timestamp};
 use rustls::ServerConfig;
 use rustls::pki_types::PrivateKeyDer;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
