@@ -183,6 +183,4 @@ pub mod limits {
     pub const HOMES_OF_DELETED_WORKERS: usize = 10_000;
     /// Nodes with failed starts that a deployment remembers. The oldest is deleted first.
     pub const FAILED_NODES_PER_DEPLOYMENT: usize = 16;
-    /// Ended instances that each slot of a worker keeps for their logs.
-    pub const ENDED_PER_SLOT: usize = 1;
 }

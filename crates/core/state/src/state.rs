@@ -120,12 +120,6 @@ impl State {
         entries.filter_map(|(_, _, id)| self.deployments.get(id))
     }
 
-    /// Deployments that replace `old`.
-    pub fn replacements_of(&self, old: DeploymentId) -> impl Iterator<Item = DeploymentId> + '_ {
-        let id = |bytes| DeploymentId(uuid_from(bytes));
-        self.replacements.range((old, id(0))..=(old, id(u128::MAX))).map(|(_, new)| *new)
-    }
-
     pub fn instance(&self, id: InstanceId) -> Option<&Arc<Instance>> {
         self.instances.get(&id)
     }

@@ -118,7 +118,6 @@ tables! {
         user_names: OrdMap<Name, UserId>,
         token_hashes: OrdMap<[u8; 32], TokenId>,
         user_tokens: OrdSet<(UserId, TokenId)>,
-        replacements: OrdSet<(DeploymentId, DeploymentId)>,
         dependents: OrdSet<(Name, String, DeploymentId)>,
         rollback_dependents: OrdSet<(Name, String, DeploymentId)>,
         runs: OrdSet<(Name, Name, u64, DeploymentId)>,

@@ -72,7 +72,6 @@ impl State {
             self.deployment_names.insert((new.spec.namespace.clone(), new.spec.name.clone(), new.id));
         }
         self.every_node.extend(new.spec.every_node.then_some(new.id));
-        self.replacements.extend(new.replaces.map(|replaced| (replaced, new.id)));
         for dependency in &new.spec.depends_on {
             self.dependents.insert((new.spec.namespace.clone(), dependency.deployment.clone(), new.id));
         }
@@ -102,9 +101,6 @@ impl State {
     pub(crate) fn unindex_deployment(&mut self, old: &Deployment) {
         let id = old.id;
         self.deployment_names.remove(&(old.spec.namespace.clone(), old.spec.name.clone(), id));
-        if let Some(replaced) = old.replaces {
-            self.replacements.remove(&(replaced, id));
-        }
         for dependency in &old.spec.depends_on {
             self.dependents.remove(&(old.spec.namespace.clone(), dependency.deployment.clone(), id));
         }
