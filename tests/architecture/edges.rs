@@ -7,7 +7,7 @@ use crate::architecture::sources::crates;
 /// Each crate, and the project crates that it may depend on. All other dependencies are forbidden.
 const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("types", &[]),
-    ("support", &[]),
+    ("support", &["types"]),
     ("state", &["types"]),
     ("planner", &["state", "types"]),
     ("proto", &["state", "types"]),

@@ -1,16 +1,9 @@
 //! The clock, and functions that format and parse times.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-
 use jiff::civil::{DateTime, Time};
 use jiff::tz::TimeZone;
+pub(crate) use ring_support::now;
 use ring_types::{Span, Timestamp};
-
-/// The current time.
-pub(crate) fn now() -> Timestamp {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
-    Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
-}
 
 /// Formats a time for tables and messages: local time in seconds. [`parse_since`] can read it.
 pub(crate) fn format_time(time: Timestamp) -> String {

@@ -29,9 +29,10 @@ mod transport;
 pub use config::{Compaction, ConnectError, PeerConnector, StoreConfig, Timing};
 pub use disk::failpoint::FAILPOINTS;
 pub use error::{MemberError, MissingMember, ProposeError, ReadError, StoreError};
+/// The clock of the host, for times that are not part of the log. It can be behind the log, and it can jump.
+pub use ring_support::now as wall_clock;
 pub use snapshot::backup::{BACKUP_CHECKSUM_LEN, Backup, BackupError, BackupSummary, inspect_backup, read_backup};
 pub use snapshot::recovery::{OfflineStore, restore_backup};
-pub use state::time::wall_clock;
 pub use state::watch::{CHANGES_KEPT, Change, Changes, Update, Watch};
 pub use status::{Identity, Leadership, MemberVersion, PeerStatus, StoreStatus};
 pub use store::{Committed, Store};

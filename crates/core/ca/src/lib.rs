@@ -2,7 +2,6 @@
 
 pub mod certificates;
 pub mod client_secrets;
-mod clock;
 pub mod ids;
 pub mod keyring;
 pub mod pki;

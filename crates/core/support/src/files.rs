@@ -107,6 +107,16 @@ pub fn sync_parent(path: &Path) -> io::Result<()> {
     sync_dir(parent(path))
 }
 
+/// Makes the removal of something that does not exist a success, so that a clean-up can be repeated.
+pub fn missing_ok(result: io::Result<()>) -> io::Result<()> {
+    result.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
+/// Adds the path to the message of an error.
+pub fn with_path(path: &Path, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+}
+
 fn parent(path: &Path) -> &Path {
     path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }

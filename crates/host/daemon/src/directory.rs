@@ -6,6 +6,8 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use ring_support::files::missing_ok;
+
 const MAX_LOG_BYTES: u64 = 1024 * 1024;
 
 /// An open directory.
@@ -40,10 +42,7 @@ impl Directory {
 
     /// Deletes a file if it exists.
     pub fn delete(&self, name: &str) -> io::Result<()> {
-        match fs::remove_file(self.path(name)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            other => other,
-        }
+        missing_ok(fs::remove_file(self.path(name)))
     }
 
     /// Opens or creates a private file for appending.

@@ -4,7 +4,7 @@ use std::fs::{self};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use ring_support::files::NewFile;
+use ring_support::files::{NewFile, with_path};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -61,10 +61,6 @@ pub fn write_new(path: &Path, record: &impl Serialize) -> io::Result<bool> {
 
 fn stage(path: &Path, record: &impl Serialize) -> io::Result<NewFile> {
     NewFile::unique(path)?.fill(&serde_json::to_vec(record)?)
-}
-
-fn with_path(path: &Path, error: &io::Error) -> io::Error {
-    io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ use ring_runtime_host::hints::Hints;
 use ring_runtime_host::locks::Locks;
 use ring_runtime_host::logs;
 use ring_runtime_host::storage::Storage;
+use ring_support::files::missing_ok;
 use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span};
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -336,10 +337,7 @@ impl Shared {
             cgroup.remove();
         }
         let trash_dir = self.config.root.join(format!("{REMOVING}{instance}"));
-        match fs::rename(dir.path(), &trash_dir) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            other => other?,
-        }
+        missing_ok(fs::rename(dir.path(), &trash_dir))?;
         remove_all(&trash_dir)
     }
 }

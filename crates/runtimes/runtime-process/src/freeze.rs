@@ -6,6 +6,7 @@ use std::{fs, io};
 use ring_runtime::ThawPlan;
 use ring_runtime_host::proc::{self, ProcessId, Stat};
 use ring_runtime_host::suspend;
+use ring_support::files::missing_ok;
 
 use crate::driver::Shared;
 use crate::exec::EXEC;
@@ -30,10 +31,7 @@ impl Shared {
             fs::write(group.join("cgroup.freeze"), "0")?;
         }
         suspend::continue_all(members(&shims(dir)?));
-        match fs::remove_file(dir.frozen()) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            other => other,
-        }
+        missing_ok(fs::remove_file(dir.frozen()))
     }
 
     pub(crate) fn thaw_plan(&self, dir: &InstanceDir) -> io::Result<ThawPlan> {

@@ -13,6 +13,7 @@ use std::{fs, io};
 use ring_runtime::{AnonymousVolumes, FoundInstance, Observed, RuntimeError, RuntimeErrorKind, remove_all};
 use ring_runtime_host::locks::Locks;
 use ring_runtime_host::storage::{Storage, anonymous_mounts};
+use ring_support::files::missing_ok;
 use ring_types::{InstanceId, RuntimeKind};
 
 use crate::config::VmConfig;
@@ -117,10 +118,7 @@ impl Instances {
     pub(crate) fn remove_files(&self, instance: InstanceId) -> io::Result<()> {
         self.secret_files.forget(instance);
         let trash_dir = self.root.join(format!("{REMOVING}{instance}"));
-        match fs::rename(self.dir(instance).path(), &trash_dir) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            other => other?,
-        }
+        missing_ok(fs::rename(self.dir(instance).path(), &trash_dir))?;
         remove_all(&trash_dir)
     }
 }

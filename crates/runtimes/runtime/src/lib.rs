@@ -4,7 +4,6 @@
 //! Every operation is idempotent, so that the agent can repeat it after a crash. A driver finds its instances by labels or record
 //! files, not by its own memory.
 
-mod clock;
 #[cfg(feature = "conformance")]
 pub mod conformance;
 mod data;
@@ -35,7 +34,6 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span, Timestamp};
 
-pub use clock::now;
 pub use data::{AnonymousVolumes, ExistingData};
 pub use error::{RuntimeError, RuntimeErrorKind, names_full_disk};
 pub use exec::{ExecEvent, ExecInput, ExecRequest, ExecSession, TerminalSize};
@@ -49,6 +47,7 @@ pub use logs::{LineCounter, LineSkipper, LogLine, LogRequest, LogSource};
 pub use network::{ClusterAttachment, ClusterNetwork};
 pub use private::private_tmpfs;
 pub use removal::remove_all;
+pub use ring_support::now;
 pub use stats::{InstanceStats, Load, MemoryUser};
 pub use stored::{BlobSource, BlobStream, ImageSource, is_only_stored};
 pub use thaw::ThawPlan;

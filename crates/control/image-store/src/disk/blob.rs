@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-use ring_support::files::sync_parent;
+use ring_support::files::{missing_ok, sync_parent};
 use sha2::{Digest as _, Sha256};
 
 use super::file::{PartFile, Stamp, is_damage};
@@ -116,10 +116,8 @@ impl BlobFile {
 
     pub(super) fn delete(&mut self) -> io::Result<()> {
         (self.progress, self.stamp, self.hash) = Default::default();
-        match fs::remove_file(&self.path) {
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-            _ => self.path.set_extension(PARTIAL),
-        };
+        missing_ok(fs::remove_file(&self.path))?;
+        self.path.set_extension(PARTIAL);
         Ok(())
     }
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
-use ring_support::files;
+use ring_support::files::{self, missing_ok};
 use ring_types::{ClusterId, MemberId};
 
 use crate::disk::sync_marker;
@@ -127,10 +127,7 @@ impl DataDir {
     }
 
     fn clear(&self) -> Result<(), StoreError> {
-        let gone = |path: &Path, removed: io::Result<()>| match removed {
-            Err(e) if e.kind() != io::ErrorKind::NotFound => Err(storage_error("remove", path, &e)),
-            _ => Ok(()),
-        };
+        let gone = |path: &Path, removed: io::Result<()>| missing_ok(removed).map_err(|e| storage_error("remove", path, &e));
         for folder in [self.database(), self.snapshots()] {
             gone(&folder, fs::remove_dir_all(&folder))?;
         }

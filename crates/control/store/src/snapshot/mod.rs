@@ -29,6 +29,7 @@ use crate::disk::identity::{storage_error, sync_dir};
 use crate::lock::Mutex;
 use crate::raft::types::{SnapshotMeta, Types};
 use crate::state::row_writer::RowWriter;
+use ring_support::files::missing_ok;
 
 type Snapshot = SnapshotOf<Types, SnapshotFile>;
 
@@ -162,10 +163,7 @@ fn name(meta: &SnapshotMeta) -> String {
 }
 
 fn remove(path: &Path) -> Result<(), StoreError> {
-    match fs::remove_file(path) {
-        Err(e) if e.kind() != io::ErrorKind::NotFound => Err(storage_error("remove", path, &e)),
-        _ => Ok(()),
-    }
+    missing_ok(fs::remove_file(path)).map_err(|e| storage_error("remove", path, &e))
 }
 
 /// Writes a snapshot of a view in a separate thread.

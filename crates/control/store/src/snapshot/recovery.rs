@@ -11,6 +11,7 @@ use std::sync::Arc;
 use openraft::EntryPayload;
 use ring_proto::Wire;
 use ring_state::{Command, Entry, Reply, State};
+use ring_support::files::missing_ok;
 use ring_types::{ClusterId, MemberId, RequestId, Revision, Timestamp};
 use rocksdb::WriteBatch;
 
@@ -75,10 +76,7 @@ impl OfflineStore {
         let begun = InitialState::new(self.state, self.last, commands, at)?;
         // The snapshots belong to the previous incarnation. The rows do not need them if the process ends here.
         let snapshots = self.disk.dir().snapshots();
-        match fs::remove_dir_all(&snapshots) {
-            Err(e) if e.kind() != std::io::ErrorKind::NotFound => return Err(disk_error("remove", &snapshots, &e)),
-            _ => {}
-        }
+        missing_ok(fs::remove_dir_all(&snapshots)).map_err(|e| disk_error("remove", &snapshots, &e))?;
         let peer = Peer { name: name.to_owned(), address: address.to_owned() };
         begun.write(&self.disk, self.term, self.me, peer)
     }

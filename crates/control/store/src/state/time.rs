@@ -1,6 +1,6 @@
 //! The cluster time: the clock of the leader, but never before the latest log entry.
 
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 
 use ring_types::Timestamp;
 
@@ -43,7 +43,7 @@ impl ClockLag {
 impl ClusterTime {
     /// The current cluster time. `latest` is the time of the latest known log entry.
     pub(crate) fn now(&self, latest: Timestamp) -> Timestamp {
-        self.at(wall_clock(), Instant::now(), latest)
+        self.at(ring_support::now(), Instant::now(), latest)
     }
 
     fn at(&self, wall: Timestamp, steady: Instant, latest: Timestamp) -> Timestamp {
@@ -56,12 +56,6 @@ impl ClusterTime {
         inner.last = wall.max(slow);
         inner.last
     }
-}
-
-/// The clock of the host, for times that are not part of the log. It can be behind the log, and it can jump.
-pub fn wall_clock() -> Timestamp {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }
 
 #[cfg(test)]

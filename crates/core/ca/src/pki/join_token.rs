@@ -11,7 +11,6 @@ use ring_types::{JoinTokenId, Revision, Span, Timestamp};
 use sha2::{Digest, Sha256};
 
 use super::Fingerprint;
-use crate::clock;
 
 const PREFIX: &str = "ring_join";
 const SECRET: usize = 24;
@@ -87,7 +86,7 @@ impl JoinTokenText {
             hash: self.hash(),
             role: self.role,
             uses_left: uses.unwrap_or(u32::MAX),
-            expires_at: clock::now() + lifetime.unwrap_or(LIFETIME),
+            expires_at: ring_support::now() + lifetime.unwrap_or(LIFETIME),
             replaces: None,
             revoked: false,
             created_at: Timestamp(0),

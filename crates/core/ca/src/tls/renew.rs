@@ -7,7 +7,6 @@ use async_trait::async_trait;
 use tokio_util::sync::CancellationToken;
 
 use super::HostTls;
-use crate::clock;
 use crate::pki::HostFiles;
 
 /// Delay after a failed renewal. A third of the lifetime remains for retries.
@@ -46,12 +45,12 @@ pub async fn run_renewal(tls: Arc<HostTls>, files: HostFiles, source: Arc<dyn Ce
 }
 
 fn until_renewal(tls: &HostTls) -> Option<Duration> {
-    tls.validity().ok().map(|validity| validity.renew_at().since(clock::now()).duration())
+    tls.validity().ok().map(|validity| validity.renew_at().since(ring_support::now()).duration())
 }
 
 /// Short-lived certificates need shorter delays.
 fn retry_pause(tls: &HostTls) -> Duration {
-    let left = tls.validity().map_or(RETRY, |validity| validity.not_after.since(clock::now()).duration());
+    let left = tls.validity().map_or(RETRY, |validity| validity.not_after.since(ring_support::now()).duration());
     RETRY.min((left / 10).max(Duration::from_secs(1)))
 }
 

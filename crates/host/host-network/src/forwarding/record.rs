@@ -7,7 +7,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use ring_support::files::NewFile;
+use ring_support::files::{NewFile, missing_ok, with_path};
 use serde::{Deserialize, Serialize};
 
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
@@ -52,13 +52,13 @@ impl RecordFile {
 
     /// Excludes the other user until the result is dropped. The directory has the lock, because the file is replaced.
     pub(super) async fn lock(&self) -> io::Result<File> {
-        DirBuilder::new().mode(0o700).recursive(true).create(&self.dir).map_err(|error| self.with_path(&error))?;
+        DirBuilder::new().mode(0o700).recursive(true).create(&self.dir).map_err(|error| with_path(&self.path, &error))?;
         let dir = File::open(&self.dir)?;
         loop {
             match dir.try_lock() {
                 Ok(()) => return Ok(dir),
                 Err(TryLockError::WouldBlock) => tokio::time::sleep(LOCK_INTERVAL).await,
-                Err(TryLockError::Error(error)) => return Err(self.with_path(&error)),
+                Err(TryLockError::Error(error)) => return Err(with_path(&self.path, &error)),
             }
         }
     }
@@ -71,7 +71,7 @@ impl RecordFile {
     pub(super) fn read(&self) -> io::Result<Option<Record>> {
         let bytes = match fs::read(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            other => other.map_err(|error| self.with_path(&error))?,
+            other => other.map_err(|error| with_path(&self.path, &error))?,
         };
         let boot = fs::read_to_string(BOOT_ID)?;
         Ok(serde_json::from_slice::<Record>(&bytes).ok().filter(|record| record.boot == boot))
@@ -79,17 +79,10 @@ impl RecordFile {
 
     pub(super) fn write(&self, record: &Record) -> io::Result<()> {
         let write = || NewFile::create(&self.path)?.fill(&serde_json::to_vec(record)?)?.with_mode(0o644)?.commit_volatile();
-        write().map_err(|error| self.with_path(&error))
+        write().map_err(|error| with_path(&self.path, &error))
     }
 
     pub(super) fn delete(&self) -> io::Result<()> {
-        match fs::remove_file(&self.path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(self.with_path(&error)),
-            _ => Ok(()),
-        }
-    }
-
-    fn with_path(&self, error: &io::Error) -> io::Error {
-        io::Error::new(error.kind(), format!("{}: {error}", self.path.display()))
+        missing_ok(fs::remove_file(&self.path)).map_err(|error| with_path(&self.path, &error))
     }
 }

@@ -6,6 +6,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
+use ring_support::files::missing_ok;
 
 /// Runs file operations on a thread for blocking work.
 pub(crate) async fn blocking<T: Send + 'static>(
@@ -26,8 +27,5 @@ pub(crate) fn make_dir(path: &Path) -> io::Result<()> {
 
 /// Deletes a file. Succeeds if it does not exist.
 pub(crate) fn remove_file(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
+    missing_ok(fs::remove_file(path))
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::TryStreamExt;
 use ipnet::Ipv4Net;
+use ring_support::files::missing_ok;
 use rtnetlink::packet_route::AddressFamily;
 use rtnetlink::packet_route::address::AddressAttribute;
 use rtnetlink::packet_route::link::{LinkAttribute, LinkMessage};
@@ -178,10 +179,7 @@ fn unreachable(network: Ipv4Net) -> RouteMessage {
 /// Writes a kernel parameter of this network namespace. Ignores parameters that the kernel does not have.
 fn write_sysctl(name: &str, value: &str) -> io::Result<()> {
     let path = format!("/proc/sys/net/{name}");
-    match std::fs::write(&path, value) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        other => other.map_err(|error| io::Error::new(error.kind(), format!("{path}: {error}"))),
-    }
+    missing_ok(std::fs::write(&path, value)).map_err(|error| io::Error::new(error.kind(), format!("{path}: {error}")))
 }
 
 fn interface(message: &LinkMessage) -> Option<Interface> {

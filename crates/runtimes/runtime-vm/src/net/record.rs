@@ -13,7 +13,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use ipnet::Ipv4Net;
-use ring_support::files::NewFile;
+use ring_support::files::{NewFile, missing_ok, with_path};
 use ring_types::{InstanceId, Port};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -98,10 +98,7 @@ impl RecordFiles {
     fn write_file<T: Serialize>(&self, name: &str, content: Option<&T>) -> io::Result<()> {
         let path = self.0.join(name);
         let Some(content) = content else {
-            return match fs::remove_file(&path) {
-                Err(error) if error.kind() != ErrorKind::NotFound => Err(with_path(&path, &error)),
-                _ => Ok(()),
-            };
+            return missing_ok(fs::remove_file(&path)).map_err(|error| with_path(&path, &error));
         };
         let write = || NewFile::create(&path)?.fill(&serde_json::to_vec(content)?)?.commit_volatile();
         write().map_err(|error| with_path(&path, &error))
@@ -116,10 +113,6 @@ fn read<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(with_path(path, &error)),
     }
-}
-
-fn with_path(path: &Path, error: &io::Error) -> io::Error {
-    io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use ring_config::{DEV_NODE_VARIABLE, write_private};
+use ring_support::files::missing_ok;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 
@@ -98,10 +99,7 @@ fn free_addresses((api, cluster): (u16, u16)) -> io::Result<(SocketAddr, SocketA
 
 /// Creates an empty log that only the user can read, and keeps the previous one.
 fn create_log(path: &Path) -> io::Result<File> {
-    match std::fs::rename(path, path.with_extension("log.old")) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
+    missing_ok(std::fs::rename(path, path.with_extension("log.old")))?;
     OpenOptions::new().create(true).append(true).mode(0o600).open(path)
 }
 

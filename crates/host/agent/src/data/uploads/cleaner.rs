@@ -1,12 +1,13 @@
 //! Deletes the unpacked uploads and the links of single files that no instance needs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use std::{fs, io};
 
 use ring_folder_copy::upload::Unpacked;
+use ring_support::files::missing_ok;
 
 use super::{Uploads, blocking};
 use crate::context::Context;
@@ -70,10 +71,7 @@ impl Uploads {
             if !instance.is_some_and(|instance| instances.is_removed(instance)) {
                 continue;
             }
-            let deleted = match fs::read_link(&record).and_then(fs::remove_file) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-                _ => fs::remove_file(&record),
-            };
+            let deleted = missing_ok(fs::read_link(&record).and_then(fs::remove_file)).and_then(|()| fs::remove_file(&record));
             if let Err(error) = deleted {
                 tracing::debug!(path = %record.display(), %error, "cannot delete the link of an uploaded file");
             }

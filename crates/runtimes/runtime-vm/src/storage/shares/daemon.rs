@@ -18,6 +18,9 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use ring_runtime_host::dir_watch::DirWatch;
+use ring_runtime_host::proc::{self, ProcessId};
+use ring_support::files::missing_ok;
 use rustix::mount::{MountFlags, MountPropagationFlags, mount_bind_recursive, mount_change, mount_remount};
 use rustix::process::Signal;
 use rustix::thread::UnshareFlags;
@@ -27,10 +30,9 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::{PlannedShare, Share, ShareDirs, SharesConfig};
+use crate::host::files::remove_file;
 use crate::host::spawn;
 use crate::host::version::is_at_least;
-use ring_runtime_host::dir_watch::DirWatch;
-use ring_runtime_host::proc::{self, ProcessId};
 
 /// Longest wait after SIGTERM.
 const GRACE: Duration = Duration::from_secs(2);
@@ -210,7 +212,7 @@ pub(super) async fn stop_all(places: ShareDirs<'_>) -> io::Result<()> {
             terminate(record.process).await;
         }
         for left in [record.share.socket.clone(), pid_file(&record.share.socket), path] {
-            remove(&left)?;
+            remove_file(&left)?;
         }
     }
     // A killed agent can leave processes without a record.
@@ -218,16 +220,11 @@ pub(super) async fn stop_all(places: ShareDirs<'_>) -> io::Result<()> {
         for stray in proc::with_argument(socket.as_os_str()) {
             terminate(stray).await;
         }
-        remove(&socket)?;
-        remove(&pid_file(&socket))?;
+        remove_file(&socket)?;
+        remove_file(&pid_file(&socket))?;
     }
     let dir = dir(places);
-    spawn_blocking(move || match fs::remove_dir_all(dir) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    })
-    .await
-    .unwrap_or_else(|error| Err(io::Error::other(error)))
+    spawn_blocking(move || missing_ok(fs::remove_dir_all(dir))).await.unwrap_or_else(|error| Err(io::Error::other(error)))
 }
 
 pub(super) fn running(places: ShareDirs<'_>) -> Vec<Share> {
@@ -286,13 +283,6 @@ fn tags_without_record(places: ShareDirs<'_>) -> Vec<OsString> {
     let logs = entries.filter(|path| path.extension().is_some_and(|extension| extension == "log"));
     let without = logs.filter(|path| !path.with_extension("json").exists());
     without.filter_map(|path| path.file_stem().map(std::ffi::OsStr::to_owned)).collect()
-}
-
-fn remove(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
 }
 
 fn dir(places: ShareDirs<'_>) -> PathBuf {
