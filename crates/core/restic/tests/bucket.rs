@@ -74,7 +74,12 @@ fn temporary_keys(server: &Server, actions: &[&str]) -> Target {
     curl.args(["-sS", "--noproxy", "*", "--aws-sigv4", &format!("aws:amz:{REGION}:sts"), "--cacert"]).arg(&server.certificate);
     curl.args(["--user", &format!("{ACCESS_KEY}:{SECRET_KEY}"), "-d", "Action=AssumeRole&Version=2011-06-15"]);
     curl.args(["--data-urlencode", &format!("Policy={policy}"), &format!("https://127.0.0.1:{}/", server.port)]);
-    let reply = String::from_utf8(curl.output().unwrap().stdout).unwrap();
+    let mut reply = String::new();
+    // MinIO serves buckets before it has loaded its users.
+    wait_until("the token service of MinIO", || {
+        reply = String::from_utf8(curl.output().unwrap().stdout).unwrap();
+        !reply.contains("Server not initialized")
+    });
     let field = |name| reply.split_once(&format!("<{name}>")).expect(&reply).1.split('<').next().unwrap().to_owned();
     let target = server.target(server.port);
     changed!(
