@@ -288,7 +288,7 @@ async fn content_with_a_wrong_digest_is_rejected() {
     place.registry.put("team/app", "large", &image(&json!({}), &[&[("large", &large)]]));
     let error = failed("large").await;
     assert_eq!(error.kind, NOT_MADE);
-    assert!(error.message.contains("'large'"), "{error}");
+    assert!(error.message.contains("\"large\": the image is too large"), "{error}");
     // An image for another architecture.
     let mut foreign = app();
     let config = foreign.blobs.values().find(|blob| blob.first() == Some(&b'{')).unwrap().clone();
