@@ -8,9 +8,10 @@ use ring_state::{Command, limits};
 use ring_store::ProposeError;
 use tokio::time::sleep;
 
+use crate::clock::ClockSample;
 use crate::cluster::Cluster;
 use crate::supervise::Controller;
-use crate::{ControllerOptions, Heartbeats, clock};
+use crate::{ControllerOptions, Heartbeats};
 
 /// Interval between two checks. Nodes measure less often.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -30,13 +31,12 @@ impl Autoscaler {
         let (state, options) = (cluster.local(), &self.options.autoscale);
         let loads = self.heartbeats.loads();
         loads.prune(&state);
-        let (wall, now) = (clock::wall_clock(), cluster.now());
-        let mut measured = loads.snapshot(wall, options.stale_after);
-        // The loads have times of the system clock. The clock of the cluster can be ahead of it.
+        let now = ClockSample::new(cluster.now());
+        let mut measured = loads.snapshot(now.steady, options.stale_after);
         for load in measured.values_mut() {
-            load.at = load.at + now.since(wall);
+            load.at = now.to_cluster_time(load.at);
         }
-        let mut actions = autoscale(&state, &measured, now, options);
+        let mut actions = autoscale(&state, &measured, now.cluster, options);
         actions.truncate(limits::ACTIONS_PER_PLAN);
         if actions.is_empty() {
             return Ok(());

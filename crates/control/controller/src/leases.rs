@@ -9,7 +9,7 @@ use ring_store::ProposeError;
 use ring_types::Timestamp;
 use tokio::time::sleep;
 
-use crate::clock::{self, ClockJump, ClockSample};
+use crate::clock::ClockSample;
 use crate::cluster::Cluster;
 use crate::supervise::Controller;
 use crate::{ControllerOptions, Heartbeats};
@@ -39,22 +39,19 @@ impl<C: Cluster> Controller<C> for LeaseMonitor {
         let interval = self.interval();
         // A longer gap between two checks means that this process was paused. Missing heartbeats then prove nothing.
         let stall = self.options.leases.unreachable_after.duration() / 2 + interval;
-        let mut since = clock::wall_clock();
-        let mut last = ClockSample::now();
+        let mut last = ClockSample::new(cluster.now());
+        let mut since = last.steady;
         let mut suppression = LossSuppression::default();
         let mut suppressed = 0;
         loop {
-            let sample = ClockSample::now();
-            if let Some(fault) = last.detect_jump(&sample, stall) {
+            let sample = ClockSample::new(cluster.now());
+            if let Some(fault) = last.detect_jump(sample, stall) {
                 tracing::warn!(?fault, "this process was paused or the system clock changed; all heartbeat timeouts restart");
-                since = sample.wall;
+                since = sample.steady;
                 suppression = LossSuppression::default();
-                if matches!(fault, ClockJump::ClockAdjusted { .. }) {
-                    self.heartbeats.clear();
-                }
             }
             last = sample;
-            let check = self.check(&cluster, &mut suppression, since, last.wall);
+            let check = self.check(&cluster, &mut suppression, since, sample);
             if check.suppressed_losses > 0 && check.suppressed_losses != suppressed {
                 tracing::warn!(
                     nodes = check.suppressed_losses,
@@ -71,16 +68,17 @@ impl<C: Cluster> Controller<C> for LeaseMonitor {
 }
 
 impl LeaseMonitor {
-    /// `since`, `wall` and the heartbeats have times of the system clock. The state has those of the cluster, which can be ahead.
-    fn check<C: Cluster>(&self, cluster: &C, suppression: &mut LossSuppression, since: Timestamp, wall: Timestamp) -> LeaseCheck {
-        let (state, now) = (cluster.local(), cluster.now());
-        let ahead = now.since(wall);
-        self.heartbeats.prune(&state, wall);
-        let mut heartbeats = self.heartbeats.snapshot();
-        for heartbeat in heartbeats.values_mut() {
-            heartbeat.received_at = heartbeat.received_at + ahead;
-        }
-        check_leases(&state, &heartbeats, suppression, since + ahead, now, &self.options.leases)
+    /// `since` is a time of the steady clock.
+    fn check<C: Cluster>(
+        &self,
+        cluster: &C,
+        suppression: &mut LossSuppression,
+        since: Timestamp,
+        now: ClockSample,
+    ) -> LeaseCheck {
+        let state = cluster.local();
+        let heartbeats = self.heartbeats.snapshot(&state, now);
+        check_leases(&state, &heartbeats, suppression, now.to_cluster_time(since), now.cluster, &self.options.leases)
     }
 
     async fn propose_changes<C: Cluster>(&self, cluster: &C, check: LeaseCheck) -> Result<(), ProposeError> {

@@ -37,7 +37,7 @@ use tokio_util::sync::CancellationToken;
 use cluster::Cluster;
 pub use data_key_rotation::Rekeyer;
 pub use deliveries::{Deliverer, DeliveryAttempt, DeliveryError, DeliveryOptions};
-pub use heartbeats::{Heartbeats, ReceivedHeartbeat};
+pub use heartbeats::Heartbeats;
 pub use options::ControllerOptions;
 use ring_store::Store;
 

@@ -56,7 +56,7 @@ impl<C: Cluster> Controller<C> for PlannerController {
             queue,
             leading_since,
             waits: self.options.waits,
-            clock_sample: ClockSample::now(),
+            clock_sample: ClockSample::new(leading_since),
             retry_after: self.options.retry_delay,
             last_skipped: BTreeSet::new(),
         };
@@ -131,9 +131,9 @@ impl<C: Cluster> PlannerLoop<C> {
 
     /// Restarts all timers after a change of the system clock. The times in the state come from the previous clock setting.
     fn check_clock(&mut self, now: Timestamp) {
-        let sample = ClockSample::now();
-        if let Some(ClockJump::ClockAdjusted { millis }) = self.clock_sample.detect_jump(&sample, CLOCK_TOLERANCE) {
-            tracing::warn!(millis, "system clock changed; timers restarted");
+        let sample = ClockSample::new(now);
+        if let Some(ClockJump::ClockAdjusted(jump)) = self.clock_sample.detect_jump(sample, CLOCK_TOLERANCE) {
+            tracing::warn!(millis = jump.0, "system clock changed; timers restarted");
             self.leading_since = now;
         }
         self.clock_sample = sample;

@@ -23,11 +23,11 @@ pub(crate) struct Releases(pub(crate) ControllerOptions);
 #[async_trait]
 impl<C: Cluster> Controller<C> for Releases {
     async fn run(self, cluster: C) {
-        let (mut leading_since, mut last_sample) = (cluster.now(), ClockSample::now());
+        let (mut leading_since, mut last_sample) = (cluster.now(), ClockSample::new(cluster.now()));
         loop {
-            let sample = ClockSample::now();
+            let sample = ClockSample::new(cluster.now());
             // A jump of the clock can exceed a deadline at once, so the members get the same time as after an election.
-            if let Some(ClockJump::ClockAdjusted { .. }) = last_sample.detect_jump(&sample, CLOCK_TOLERANCE) {
+            if let Some(ClockJump::ClockAdjusted(_)) = last_sample.detect_jump(sample, CLOCK_TOLERANCE) {
                 leading_since = cluster.now();
             }
             last_sample = sample;

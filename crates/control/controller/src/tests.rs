@@ -8,10 +8,12 @@ use std::time::Duration;
 
 use ring_planner::{AutoscaleOptions, LeaseOptions};
 use ring_state::{Command, NewDataKey, Reply, SealedValue, State};
-use ring_types::{Autoscale, Cpu, DeploymentStatus, ExitOutcome, KeyId, MemberId, Name, NodeId, NodeStatus, SecretId, Span};
+use ring_types::{Autoscale, Cpu, DeploymentStatus, ExitOutcome, KeyId, Name, NodeId, NodeStatus, SecretId, Span};
 
-use crate::{ControllerOptions, Controllers, Heartbeats, Rekeyer, clock};
+use crate::clock::ClockSample;
+use crate::{ControllerOptions, Controllers, Heartbeats, Rekeyer};
 use fake::{FakeCluster, job, worker};
+use ring_types::{Epoch, Timestamp};
 
 fn start(fake: &FakeCluster) -> Controllers {
     let options = ControllerOptions { retry_delay: Duration::from_millis(5), ..ControllerOptions::default() };
@@ -240,14 +242,15 @@ async fn check_node_statuses(ahead: Span) {
     let beating = contacts.clone();
     let beats = tokio::spawn(async move {
         loop {
-            heard.iter().for_each(|(node, epoch)| beating.record(*node, *epoch, MemberId(1), clock::wall_clock()));
+            heard.iter().for_each(|(node, epoch)| beating.record(*node, *epoch, Span::ZERO));
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     });
     let is = |wanted: NodeStatus| move |state: &State| state.node(silent.0).unwrap().status == wanted;
     fake.wait_until(is(NodeStatus::Unreachable)).await;
-    let last_heartbeat = clock::wall_clock();
-    contacts.record(silent.0, silent.1, MemberId(1), last_heartbeat);
+    // Both clocks are rounded to milliseconds.
+    let last_heartbeat = ring_store::wall_clock() - Span(10);
+    contacts.record(silent.0, silent.1, Span::ZERO);
     fake.wait_until(is(NodeStatus::Ready)).await;
     fake.wait_until(is(NodeStatus::Lost)).await;
     // An earlier time would start a replacement before `stop_on_disconnect` has stopped the instance.
@@ -257,18 +260,22 @@ async fn check_node_statuses(ahead: Span) {
 }
 
 #[test]
-fn an_older_heartbeat_is_ignored() {
-    let contacts = Heartbeats::new();
-    let node = ring_types::NodeId(uuid::Uuid::from_u128(1));
-    let (epoch, at) = (ring_types::Epoch, ring_types::Timestamp);
-    contacts.record(node, epoch(2), MemberId(1), at(10));
-    contacts.record(node, epoch(2), MemberId(2), at(9));
-    contacts.record(node, epoch(1), MemberId(3), at(20));
-    assert_eq!(contacts.last(node).unwrap().via, MemberId(1));
-    contacts.record(node, epoch(3), MemberId(3), at(5));
-    assert_eq!(contacts.last(node).unwrap().via, MemberId(3));
-    contacts.prune(&State::default(), ring_types::Timestamp(0));
-    assert_eq!(contacts.last(node), None);
+fn heartbeats_keep_their_age_when_the_time_jumps_and_an_older_one_is_ignored() {
+    let (contacts, state) = (Heartbeats::new(), FakeCluster::with_nodes(1).state());
+    let (node, epoch) = state.nodes().map(|node| (node.id, node.epoch)).next().unwrap();
+    let minutes = |count: u64| Span::seconds(60 * count);
+    let age_in_minutes = |cluster: Timestamp| {
+        let heartbeat = contacts.snapshot(&state, ClockSample::new(cluster))[&node];
+        cluster.since(heartbeat.received_at).0 / minutes(1).0
+    };
+    let now = ring_store::wall_clock();
+    contacts.record(node, epoch, minutes(10));
+    contacts.record(node, epoch, minutes(20));
+    contacts.record(node, Epoch(epoch.0 - 1), Span::ZERO);
+    assert_eq!([now, now + minutes(5), now - minutes(5)].map(age_in_minutes), [10; 3]);
+    contacts.record(node, Epoch(epoch.0 + 1), minutes(30));
+    assert_eq!(age_in_minutes(now), 30);
+    assert!(contacts.snapshot(&State::default(), ClockSample::new(now)).is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -285,9 +292,9 @@ async fn a_worker_scales_up_with_measured_load() {
     fake.wait_until(|state| state.instances_of(id).count() == 1).await;
     let instance = fake.start_instance(id);
     let node = fake.state().instance(instance).unwrap().node;
-    contacts.record_cpu(node, instance, Cpu(1000), clock::wall_clock() - Span(1000));
-    contacts.record_cpu(NodeId(uuid::Uuid::nil()), instance, Cpu(0), clock::wall_clock());
-    contacts.record_cpu(node, instance, Cpu(1000), clock::wall_clock());
+    contacts.record_cpu(node, instance, Cpu(1000), Span(1000));
+    contacts.record_cpu(NodeId(uuid::Uuid::nil()), instance, Cpu(0), Span::ZERO);
+    contacts.record_cpu(node, instance, Cpu(1000), Span::ZERO);
     fake.wait_until(|state| state.instances_of(id).count() == 2).await;
     assert_eq!(fake.state().deployment(id).unwrap().desired_replicas(), 2);
 }

@@ -47,7 +47,7 @@ impl ControlApi {
 #[tonic::async_trait]
 impl ControlService for ControlApi {
     async fn contacts(&self, request: Request<ContactsRequest>) -> Result<Response<ContactsReply>, Status> {
-        let via = self.peer_auth.authorize_member(&request)?;
+        self.peer_auth.authorize_member(&request)?;
         let leadership = *self.store.leadership().borrow();
         if !leadership.is_me {
             return Err(Status::failed_precondition("this control node is not the leader"));
@@ -56,7 +56,7 @@ impl ControlService for ControlApi {
         if self.heartbeats.lost_leader() {
             return Err(Status::unavailable("this control node has lost its quorum"));
         }
-        self.heartbeats.record_forwarded(via, &request.get_ref().contacts);
+        self.heartbeats.record_forwarded(&request.get_ref().contacts);
         Ok(Response::new(ContactsReply { leader_term: leadership.term }))
     }
 

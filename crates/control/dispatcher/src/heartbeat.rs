@@ -14,9 +14,9 @@ use ring_proto::cluster::v1::control_service_client::ControlServiceClient;
 use ring_proto::cluster::v1::{Contact, ContactsRequest};
 use ring_proto::state::v1 as wire;
 use ring_state::State;
-use ring_store::{Store, wall_clock};
+use ring_store::Store;
 use ring_types::ingress::{ClusterTraffic, TrafficReport};
-use ring_types::{Cpu, Epoch, InstanceId, MemberId, NodeId, Span, Timestamp};
+use ring_types::{Cpu, Epoch, InstanceId, MemberId, NodeId, Span};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -41,11 +41,11 @@ const MAX_UNSENT_USAGE: usize = 20_000;
 
 /// Receives heartbeats, processor loads and counts of requests for the controllers of the leader.
 pub trait HeartbeatSink: Send + Sync {
-    /// Records a heartbeat of `node` with its epoch. The control node `via` received it at `at`.
-    fn record(&self, node: NodeId, epoch: Epoch, via: MemberId, at: Timestamp);
+    /// Records a heartbeat of `node` with its epoch. A control node received it `age` ago.
+    fn record(&self, node: NodeId, epoch: Epoch, age: Span);
 
     /// Records the processor use of an instance.
-    fn record_cpu(&self, node: NodeId, instance: InstanceId, cpu: Cpu, at: Timestamp);
+    fn record_cpu(&self, node: NodeId, instance: InstanceId, cpu: Cpu, age: Span);
 
     /// Records the counts of an ingress node, which has just read them.
     fn record_traffic(&self, node: NodeId, report: TrafficReport);
@@ -84,9 +84,8 @@ impl HeartbeatForwarder {
     /// Records a heartbeat from an agent session, with the resource usage of its instances and the counts of its ingress.
     pub(super) fn record(&self, node: NodeId, epoch: Epoch, usage: Vec<InstanceUsage>, report: Option<wire::TrafficReport>) {
         let report = report.and_then(|report| traffic::accept(&self.store.local_state(), node, report));
-        let leadership = *self.store.leadership().borrow();
-        if let Some(me) = leadership.leader.filter(|_| leadership.is_me) {
-            self.record_in_sink(node, epoch, me, wall_clock(), &usage);
+        if self.store.leadership().borrow().is_me {
+            self.record_in_sink(node, epoch, Span::ZERO, &usage);
             if let Some(report) = report {
                 self.sink.record_traffic(node, report);
             }
@@ -107,21 +106,21 @@ impl HeartbeatForwarder {
         }
     }
 
-    fn record_in_sink(&self, node: NodeId, epoch: Epoch, via: MemberId, at: Timestamp, usage: &[InstanceUsage]) {
-        self.sink.record(node, epoch, via, at);
+    fn record_in_sink(&self, node: NodeId, epoch: Epoch, age: Span, usage: &[InstanceUsage]) {
+        self.sink.record(node, epoch, age);
         for one in usage {
             if let Ok(instance) = one.instance_id.parse() {
-                self.sink.record_cpu(node, instance, Cpu(one.cpu_millis), at);
+                self.sink.record_cpu(node, instance, Cpu(one.cpu_millis), age);
             }
         }
     }
 
     /// Records heartbeats that another control node received.
-    pub(super) fn record_forwarded(&self, via: MemberId, contacts: &[Contact]) {
+    pub(super) fn record_forwarded(&self, contacts: &[Contact]) {
         for contact in contacts {
             let Ok(node) = contact.node_id.parse() else { continue };
             // The message has an age instead of a time, because the clocks of control nodes can differ.
-            self.record_in_sink(node, Epoch(contact.epoch), via, wall_clock() - Span(contact.silent_ms), &contact.usage);
+            self.record_in_sink(node, Epoch(contact.epoch), Span(contact.silent_ms), &contact.usage);
             if let Some(Ok(report)) = contact.traffic.clone().map(TrafficReport::from_wire) {
                 self.sink.record_traffic(node, report);
             }
@@ -239,7 +238,7 @@ impl HeartbeatForwarder {
         let batch = std::mem::take(&mut *self.lock());
         let me = self.store.status();
         for (node, unsent) in batch {
-            self.record_in_sink(node, unsent.epoch, me.id, wall_clock() - Span::from(unsent.at.elapsed()), &unsent.usage);
+            self.record_in_sink(node, unsent.epoch, Span::from(unsent.at.elapsed()), &unsent.usage);
         }
         if let Some(at) = me.quorum_ack_age.and_then(|age| Instant::now().checked_sub(age)) {
             self.record_leader_contact(at);

@@ -13,7 +13,6 @@ use ring_types::{
 use tokio::sync::{broadcast, watch};
 use uuid::Uuid;
 
-use crate::clock;
 use crate::cluster::{Cluster, UpdateStream};
 
 /// Longest wait of a test for an expected state.
@@ -190,7 +189,7 @@ impl FakeCluster {
     }
 
     fn time(&self) -> Timestamp {
-        clock::wall_clock() + *lock(&self.0.ahead)
+        ring_store::wall_clock() + *lock(&self.0.ahead)
     }
 
     pub(crate) fn set_ahead(&self, ahead: Span) {
@@ -250,14 +249,14 @@ impl FakeCluster {
 
     pub(crate) fn exit_instance(&self, instance: InstanceId, outcome: ExitOutcome) {
         let node = self.state().instance(instance).unwrap().node;
-        let now = clock::wall_clock();
+        let now = ring_store::wall_clock();
         let exit = ExitStatus { outcome, started_at: Some(now), finished_at: now, node };
         self.report(instance, InstanceState::Exited, Some(exit));
     }
 
     fn report(&self, instance: InstanceId, state: InstanceState, exit: Option<ExitStatus>) {
         let node = self.state().instance(instance).unwrap().node;
-        let started_at = Some(clock::wall_clock());
+        let started_at = Some(ring_store::wall_clock());
         let report = InstanceReport { started_at, exit, ..InstanceReport::new(instance, state) };
         self.apply(Command::Report { node, epoch: None, reports: vec![report] });
     }
