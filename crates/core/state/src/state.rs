@@ -200,11 +200,6 @@ impl State {
         self.secrets.named(namespace, name)
     }
 
-    /// Secrets of a namespace by name.
-    pub fn secrets_in(&self, namespace: &Name) -> impl Iterator<Item = &Arc<Secret>> {
-        self.secrets.in_namespace(namespace)
-    }
-
     /// All secrets by id.
     pub fn secrets(&self) -> impl Iterator<Item = &Arc<Secret>> {
         self.secrets.values()
@@ -217,11 +212,6 @@ impl State {
     /// A config by name.
     pub fn config_named(&self, namespace: &Name, name: &Name) -> Option<&Arc<Config>> {
         self.configs.named(namespace, name)
-    }
-
-    /// Configs of a namespace by name.
-    pub fn configs_in(&self, namespace: &Name) -> impl Iterator<Item = &Arc<Config>> {
-        self.configs.in_namespace(namespace)
     }
 
     /// All configs by id.

@@ -85,12 +85,6 @@ fn check(state: &State) -> Result<(), TestCaseError> {
             state.deployments().filter(|d| d.spec.namespace == space).map(|d| (d.spec.name.clone(), d.id)).collect();
         all.sort();
         prop_assert_eq!(state.deployments_in(&space).map(|d| (d.spec.name.clone(), d.id)).collect::<Vec<_>>(), all);
-        let mut all: Vec<_> = state.secrets().filter(|s| s.namespace == space).map(|s| (&s.name, s.id)).collect();
-        all.sort();
-        prop_assert_eq!(state.secrets_in(&space).map(|s| (&s.name, s.id)).collect::<Vec<_>>(), all);
-        let mut all: Vec<_> = state.configs().filter(|c| c.namespace == space).map(|c| (&c.name, c.id)).collect();
-        all.sort();
-        prop_assert_eq!(state.configs_in(&space).map(|c| (&c.name, c.id)).collect::<Vec<_>>(), all);
     }
     for user in (0..NAMES.len()).map(user_id) {
         let all: Vec<_> = state.tokens().filter(|t| t.user == user).map(|t| t.id).collect();

@@ -18,13 +18,11 @@ type LookUp = fn(&mut State, &Name, &Name);
 /// Uses a namespace with ten deployments, one secret and one config. Its name sorts after all others.
 pub(crate) fn measure(worlds: &[World], times: usize) -> Table {
     let mut table = Table::new(&["lookup", "deployments, secrets and configs elsewhere", "time", "relative"]);
-    let all: [(&str, LookUp); 7] = [
+    let all: [(&str, LookUp); 5] = [
         ("deployment_named", |state, space, _| assert!(black_box(state.deployment_named(space, &name("service-3"))).is_some())),
         ("deployments_in", |state, space, _| assert_eq!(black_box(state.deployments_in(space).count()), 10)),
         ("secret_named", |state, space, record| assert!(black_box(state.secret_named(space, record)).is_some())),
-        ("secrets_in", |state, space, _| assert_eq!(black_box(state.secrets_in(space).count()), 1)),
         ("config_named", |state, space, record| assert!(black_box(state.config_named(space, record)).is_some())),
-        ("configs_in", |state, space, _| assert_eq!(black_box(state.configs_in(space).count()), 1)),
         ("rejected: delete of a namespace in use", |state, space, _| {
             let command = Command::DeleteNamespace { name: space.clone() };
             let entry = Entry { at: state.clock(), request: RequestId::NONE, command };
