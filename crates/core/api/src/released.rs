@@ -2,6 +2,10 @@
 
 pub(crate) mod manifest;
 
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::model::{ChangeUser, Role};
 use crate::query::QueryError;
 
 /// The former name of [`ClientTimeouts`](crate::client::ClientTimeouts).
@@ -37,4 +41,25 @@ pub fn of_nobody_known(error: &rustls::Error) -> bool {
 #[deprecated(note = "use parse_query_value")]
 pub fn word_of<T: std::str::FromStr<Err: std::fmt::Display>>(query: &str, key: &str) -> Result<Option<T>, QueryError> {
     crate::query::parse_query_value(query, key)
+}
+
+/// Body of `PUT /users/{id}` from clients of earlier releases. Absent fields keep their values.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct UpdateUser {
+    /// New user name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub username: Option<String>,
+    /// New password.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub password: Option<String>,
+    /// New role. It revokes the API tokens of the user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role: Option<Role>,
+}
+
+impl From<UpdateUser> for ChangeUser {
+    fn from(UpdateUser { username, password, role }: UpdateUser) -> Self {
+        Self { username, password, role, revoke_tokens: false }
+    }
 }

@@ -31,6 +31,7 @@ mod outages;
 mod plain;
 mod plan;
 mod problems;
+mod released;
 mod rerun;
 mod retention;
 mod schedules;

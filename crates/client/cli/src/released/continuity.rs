@@ -3,12 +3,16 @@
 use std::collections::BTreeSet;
 
 use ring_api::client::{ApplyOptions, Client};
+use ring_api::manifest::Defaults;
+use ring_api::model::Deployment;
+use ring_types::Permission;
 use serde_json::Value;
 
-use crate::commands::apply::loaded::{FullName, LoadedManifest};
-use crate::commands::apply::prepare::deployed::Deployed;
+use crate::commands::apply::loaded::{ComposeProject, FullName, LoadedManifest};
+use crate::commands::apply::prepare::deployed::{Deployed, current};
 use crate::commands::apply::release;
-use crate::error::CliError;
+use crate::context::Context;
+use crate::error::{CliError, Exit};
 use crate::output::print_warning;
 use crate::text::first_names;
 
@@ -68,4 +72,32 @@ fn remove(object: Option<&mut Value>, key: &str) {
     if let Some(fields) = object.and_then(Value::as_object_mut) {
         fields.remove(key);
     }
+}
+
+/// Earlier releases converted a project without a name into the default namespace.
+pub(crate) async fn check_earlier_namespace(
+    context: &Context,
+    client: &Client,
+    project: &ComposeProject,
+) -> Result<(), CliError> {
+    let (namespace, manifest) = (&project.loaded.namespace, project.loaded.manifest.to_json());
+    let has_its_data = |one: &&Deployment| {
+        let mut mounts = manifest["deployments"][&one.name]["volumes"].as_array().into_iter().flatten();
+        mounts.any(|new| {
+            one.volumes.iter().any(|old| old.permission == Permission::ReadWrite && new["destination"] == old.destination)
+        })
+    };
+    for earlier in BTreeSet::from([Defaults::default().namespace, context.namespace(None)]) {
+        if let Some(found) = current(client, &earlier).await?.iter().find(has_its_data) {
+            return Err(CliError::wait_ended(
+                Exit::Conflict,
+                format!(
+                    "this folder selects the empty namespace '{namespace}', but '{earlier}/{}' may have its data",
+                    found.name
+                ),
+                format!("to use that data, always add: -n {earlier}; for a separate project, add once: -n {namespace}"),
+            ));
+        }
+    }
+    Ok(())
 }

@@ -11,7 +11,7 @@ mod compat;
 pub mod compose;
 mod defaults;
 mod entries;
-mod fields;
+pub(crate) mod fields;
 mod files;
 mod local_mounts;
 mod read;
@@ -19,7 +19,7 @@ mod request;
 mod schema;
 mod schema_forms;
 mod syntax;
-mod table;
+pub(crate) mod table;
 #[cfg(test)]
 mod tests;
 mod variables;
@@ -27,7 +27,7 @@ mod write;
 
 #[allow(deprecated)]
 pub use crate::released::NotReplaced;
-pub use crate::released::manifest::{DeploymentEntry, Manifest};
+pub use crate::released::manifest::{DeploymentEntry, Manifest, reply_to_manifest};
 pub use defaults::{Defaults, set_defaults};
 pub use entries::{ConfigEntry, NamespaceEntry, ParsedDeployment, ParsedManifest, SecretValueEntry};
 pub use fields::SECTIONS;
@@ -37,4 +37,4 @@ pub use schema::{request_schemas, schema};
 pub use syntax::{Entry, MAX_DEPLOYMENTS, MAX_MISTAKES, ManifestError, Node, Value};
 pub use table::{Field, Section};
 pub use variables::{EnvFileError, ExpandError, Interpolated, TooLong, Unset, Variables, expand, interpolate, interpolate_text};
-pub use write::{release_to_manifest, reply_to_manifest, required_features, to_manifest};
+pub use write::{release_to_manifest, required_features, to_manifest};

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use ring_types::{Feature, Kind, ReleasePolicy, Specification};
-use serde_json::{Map, Value as Json};
+use ring_types::{Feature, ReleasePolicy, Specification};
+use serde_json::Value as Json;
 
 use super::fields::{DEPLOYMENT, DeploymentFields};
 use super::table::{Shape, ToJson, present};
-use crate::model::{Deployment, DeploymentOptions, RouteSpec};
+use crate::model::{DeploymentOptions, RouteSpec};
 
 /// A specification as one deployment of a manifest. Reading the result gives the same specification.
 ///
@@ -42,24 +42,6 @@ fn add_features(value: &Json, shape: Shape, found: &mut BTreeSet<Feature>) {
         let used = row.into_iter().flat_map(|row| row.features).filter(|(_, applies)| applies.is_none_or(|to| to(value)));
         found.extend(used.map(|(feature, _)| *feature));
         add_features(entry, shape.of_entry(key), found);
-    }
-}
-
-/// The reply of a control node before cluster version 5 as one deployment of a manifest, without its state and its registry
-/// password. Later control nodes send `DeploymentDetails::manifest`, which also has the later fields.
-#[doc(hidden)]
-pub fn reply_to_manifest(deployment: &Deployment) -> Map<String, Json> {
-    // A reply has the names and forms of a manifest, with the following exceptions.
-    let mut reply = serde_json::json!(deployment);
-    let has_fixed_size = deployment.kind == Kind::Worker && deployment.autoscale.is_none();
-    reply["replicas"] = has_fixed_size.then_some(deployment.desired_replicas).into();
-    reply["image"] = Some(deployment.image.as_str()).filter(|image| !image.is_empty()).into();
-    if !deployment.allow_from.is_empty() {
-        reply["network"]["allow_from"] = deployment.allow_from.to_json();
-    }
-    match present(DEPLOYMENT.layout.fields().map(|(field, _)| (field.name, reply[field.name].take()))) {
-        Json::Object(fields) => fields,
-        _ => Map::new(),
     }
 }
 

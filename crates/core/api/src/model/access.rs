@@ -88,21 +88,6 @@ pub struct CreateUser {
     pub role: Role,
 }
 
-/// Body of `PUT /users/{id}` from clients of earlier releases. Absent fields keep their values.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct UpdateUser {
-    /// New user name.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub username: Option<String>,
-    /// New password.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub password: Option<String>,
-    /// New role. It revokes the API tokens of the user.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub role: Option<Role>,
-}
-
 /// Body of `PUT /users/{id}`. Absent fields keep their values.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -120,12 +105,6 @@ pub struct ChangeUser {
     /// With a new password: also revoke the API tokens of the user.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub revoke_tokens: bool,
-}
-
-impl From<UpdateUser> for ChangeUser {
-    fn from(UpdateUser { username, password, role }: UpdateUser) -> Self {
-        Self { username, password, role, revoke_tokens: false }
-    }
 }
 
 /// Body of `POST /users/me/password`: changes the password of the current user and ends the login sessions of that user.

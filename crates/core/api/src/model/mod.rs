@@ -41,7 +41,7 @@ mod verdict;
 mod volume;
 mod webhook;
 
-pub use access::{ChangePassword, ChangeUser, CreateToken, CreateUser, LoginReply, LoginRequest, Role, Token, UpdateUser, User};
+pub use access::{ChangePassword, ChangeUser, CreateToken, CreateUser, LoginReply, LoginRequest, Role, Token, User};
 pub use apply::{Applied, ApplyOutcome, ApplyReply, ApplyRequest, Outdated};
 pub use audit::{AuditEntry, AuditObject, AuditOutcome};
 pub use backup::{
@@ -188,5 +188,5 @@ macro_rules! words {
     };
 }
 #[allow(deprecated)]
-pub use crate::released::{Changed, Done};
+pub use crate::released::{Changed, Done, UpdateUser};
 use words;

@@ -1,9 +1,12 @@
 //! A manifest in its released shape, for other programs. ring itself uses [`ParsedManifest`], which has all fields.
 
-use ring_types::{DeploymentSpec, Specification, Violation};
+use ring_types::{DeploymentSpec, Kind, Specification, Violation};
+use serde_json::{Map, Value as Json};
 
+use crate::manifest::fields::DEPLOYMENT;
+use crate::manifest::table::{ToJson, present};
 use crate::manifest::{ConfigEntry, ManifestError, NamespaceEntry, Node, ParsedDeployment, ParsedManifest};
-use crate::model::DeploymentOptions;
+use crate::model::{Deployment, DeploymentOptions};
 
 /// A valid manifest with all defaults filled in.
 ///
@@ -79,5 +82,23 @@ impl Manifest {
 impl From<&DeploymentSpec> for DeploymentOptions {
     fn from(spec: &DeploymentSpec) -> Self {
         Self::from(&Specification::from(spec.clone()))
+    }
+}
+
+/// The reply of a control node before cluster version 5 as one deployment of a manifest, without its state and its registry
+/// password. Later control nodes send `DeploymentDetails::manifest`, which also has the later fields.
+#[doc(hidden)]
+pub fn reply_to_manifest(deployment: &Deployment) -> Map<String, Json> {
+    // A reply has the names and forms of a manifest, with the following exceptions.
+    let mut reply = serde_json::json!(deployment);
+    let has_fixed_size = deployment.kind == Kind::Worker && deployment.autoscale.is_none();
+    reply["replicas"] = has_fixed_size.then_some(deployment.desired_replicas).into();
+    reply["image"] = Some(deployment.image.as_str()).filter(|image| !image.is_empty()).into();
+    if !deployment.allow_from.is_empty() {
+        reply["network"]["allow_from"] = deployment.allow_from.to_json();
+    }
+    match present(DEPLOYMENT.layout.fields().map(|(field, _)| (field.name, reply[field.name].take()))) {
+        Json::Object(fields) => fields,
+        _ => Map::new(),
     }
 }

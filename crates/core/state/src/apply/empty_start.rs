@@ -88,7 +88,7 @@ impl Tx<'_> {
     }
 
     /// The node will not run the deployment again without an operator.
-    fn is_leaving(&self, node: NodeId, deployment: &Deployment) -> bool {
+    pub(super) fn is_leaving(&self, node: NodeId, deployment: &Deployment) -> bool {
         let outage = self.state.node(node).and_then(|node| node.outage(deployment.spec.runtime));
         self.state.is_lost_or_removed(node) || self.state.is_draining(node) || outage.is_some_and(|outage| outage.lost)
     }
@@ -107,29 +107,7 @@ impl Tx<'_> {
         }
     }
 
-    /// Below cluster version 6, all named volumes of the slots can be created again. If a working node misses data, they stay there.
-    fn forget_volume_data(&mut self, deployment: &Deployment, slots: &[u32]) -> Result<(), RefusalReason> {
-        let mut volumes = BTreeMap::new();
-        for slot in slots {
-            for volume in self.state.slot_volumes(deployment, *slot) {
-                volumes.entry(volume.id).or_insert((volume.clone(), true)).1 &=
-                    self.state.reports_missing_data(deployment, *slot);
-            }
-        }
-        for (volume, on_same_node) in volumes.into_values() {
-            self.state.check_no_transfer(&volume.namespace, &volume.name)?;
-            let stays = on_same_node && volume.node.is_some_and(|node| !self.is_leaving(node, deployment));
-            if !stays {
-                self.check_unshared(deployment, &volume)?;
-            }
-            // The time stays, so that no failed start appears to have bound the volume.
-            let (node, version) = (volume.node.filter(|_| stays), self.revision);
-            self.put(Row::Volume(Arc::new(Volume { used: false, node, version, ..Volume::clone(&volume) })));
-        }
-        Ok(())
-    }
-
-    fn check_unshared(&self, deployment: &Deployment, volume: &Volume) -> Result<(), RefusalReason> {
+    pub(super) fn check_unshared(&self, deployment: &Deployment, volume: &Volume) -> Result<(), RefusalReason> {
         let runs = |d: &Deployment| self.state.instances_of(d.id).any(|i| may_run(i) && !self.state.is_lost(i));
         let others = self.state.deployments_mounting(volume).filter(|d| d.spec.name != deployment.spec.name && runs(d));
         let others: BTreeSet<_> = others.map(|d| name_of(&d.spec)).collect();

@@ -15,7 +15,7 @@ use crate::{
 
 /// The time at which a version got its values. It makes a deployment with other values another version. Clients of cluster
 /// version 5 write the same label, so the upgrade replaces no instance.
-const CHANGED_LABEL: &str = "ring.secrets-changed";
+pub(super) const CHANGED_LABEL: &str = "ring.secrets-changed";
 
 /// A pin that no value has. Instances get the current value, and the next apply knows that they can have an older one.
 const FOLLOWS: u64 = u64::MAX;
@@ -68,29 +68,6 @@ impl Tx<'_> {
         let value = SecretValue { number, sealed: sealed.clone(), key: *key, digest: digest.clone() };
         self.edit_secret(*id, |secret| secret.history.others.push(value));
         Ok(number)
-    }
-
-    /// Versions and releases from older clients have no pins. They get the current value, if they were applied with it.
-    fn pin_earlier_readers(&mut self, request: &ApplySecret, requests: &[ApplyDeployment]) {
-        let Some(secret) = self.state.secret_named(&request.namespace, &request.name).cloned() else { return };
-        let (name, number) = (secret.name.to_string(), secret.history.number);
-        let has_value = |version: &&Arc<Deployment>| {
-            let changed = version.spec.labels.get(CHANGED_LABEL).and_then(|time| time.parse::<Timestamp>().ok());
-            changed.is_some_and(|at| at >= secret.updated_at) && !version.membership.secrets.contains_key(&name)
-        };
-        let readers = requests.iter().map(|one| &one.spec).filter(|spec| spec.namespace == secret.namespace);
-        let versions = readers.flat_map(|spec| self.state.deployments_named(&spec.namespace, &spec.name));
-        let reads = |version: &&Arc<Deployment>| version.spec.secret_refs().contains(&name.as_str());
-        for version in versions.filter(has_value).filter(reads).cloned().collect::<Vec<_>>() {
-            self.edit_membership(version.id, |membership| membership.secrets.extend([(name.clone(), number)]));
-            let owner = version.membership.release.as_ref();
-            let success = owner.and_then(|owner| self.state.last_succeeded_release(&secret.namespace, owner));
-            let success = success.filter(|one| one.created_at >= secret.updated_at && !one.secrets.contains_key(&name));
-            if let Some(mut release) = success.map(|release| Release::clone(release)) {
-                release.secrets.insert(name.clone(), number);
-                self.put_release(release);
-            }
-        }
     }
 
     /// A deployment keeps the label of a version that has its values, so that this version can stay or return.

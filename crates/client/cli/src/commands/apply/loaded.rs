@@ -20,7 +20,7 @@ pub(crate) struct LoadedManifest {
     /// The body of the request. It has placeholders for builds and uploads until it is prepared.
     pub(crate) json: Value,
     pub(crate) warnings: Vec<String>,
-    pub(super) local: LocalSources,
+    pub(crate) local: LocalSources,
     pub(crate) project: Option<ComposeProject>,
     /// The names of the files, without their folders.
     pub(super) files: Vec<String>,
@@ -67,11 +67,11 @@ impl fmt::Display for FullName {
 
 /// The parts of a manifest that come from the workstation.
 #[derive(Debug, Default)]
-pub(super) struct LocalSources {
+pub(crate) struct LocalSources {
     /// Each build follows those that it needs.
     pub(super) builds: Vec<LocalBuild>,
     pub(super) uploads: Vec<LocalUpload>,
-    pub(super) secrets: Vec<LocalSecret>,
+    pub(crate) secrets: Vec<LocalSecret>,
     /// The config mounts that stand for executable files, each with its index.
     pub(super) programs: Vec<(FullName, usize)>,
 }
@@ -108,9 +108,9 @@ pub(super) struct LocalUpload {
     pub(super) changes: Option<UploadChanges>,
 }
 
-pub(super) struct LocalSecret {
-    pub(super) name: FullName,
-    pub(super) value: Vec<u8>,
+pub(crate) struct LocalSecret {
+    pub(crate) name: FullName,
+    pub(crate) value: Vec<u8>,
 }
 
 impl fmt::Debug for LocalSecret {
@@ -151,7 +151,7 @@ impl LoadedManifest {
         });
     }
 
-    pub(super) fn set_label(&mut self, deployment: &FullName, key: &str, value: &str) {
+    pub(crate) fn set_label(&mut self, deployment: &FullName, key: &str, value: &str) {
         self.edit(deployment, |spec, json| {
             spec.labels.insert(key.to_owned(), value.to_owned());
             json["labels"] = serde_json::json!(spec.labels);

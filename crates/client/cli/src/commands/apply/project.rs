@@ -6,18 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use ring_api::client::Client;
-use ring_api::manifest::Defaults;
 use ring_api::model::Deployment;
-use ring_api::query::DeploymentQuery;
 use ring_config::write_private;
-use ring_types::{Name, Permission};
 
 use super::loaded::ComposeProject;
+use super::prepare::deployed::current;
 use crate::commands::image_names::repository;
 use crate::context::Context;
 use crate::env::is_ci;
 use crate::error::{CliError, Exit, io_message};
 use crate::output::print_warning;
+use crate::released::continuity::check_earlier_namespace;
 use crate::text::first_names;
 
 /// The folders that this workstation has applied, by cluster and namespace.
@@ -78,14 +77,6 @@ pub(crate) async fn check_namespace(context: &Context, client: &Client, project:
     ))
 }
 
-/// A token without access to the namespace sees no deployments.
-async fn current(client: &Client, namespace: &Name) -> Result<Vec<Deployment>, CliError> {
-    match client.deployments(&DeploymentQuery { namespaces: vec![namespace.to_string()], ..Default::default() }).await {
-        Err(error) if error.status() == Some(403) => Ok(Vec::new()),
-        found => Ok(found?.into_iter().filter(Deployment::stands).collect()),
-    }
-}
-
 /// A project that only gains or only loses services is the same one, and so is one that keeps most of them.
 fn is_other_project(project: &ComposeProject, deployed: &[Deployment]) -> bool {
     let (loaded, manifest) = (&project.loaded, project.loaded.manifest.to_json());
@@ -97,28 +88,4 @@ fn is_other_project(project: &ComposeProject, deployed: &[Deployment]) -> bool {
     let active: Vec<_> = deployed.iter().filter(|one| one.run.is_none() && !loaded.inactive.contains(&one.name)).collect();
     let (same, fewest) = (active.iter().copied().filter(is_same).count(), active.len().min(loaded.services.len()));
     fewest > 0 && same * 2 <= fewest
-}
-
-/// Earlier releases converted a project without a name into the default namespace.
-async fn check_earlier_namespace(context: &Context, client: &Client, project: &ComposeProject) -> Result<(), CliError> {
-    let (namespace, manifest) = (&project.loaded.namespace, project.loaded.manifest.to_json());
-    let has_its_data = |one: &&Deployment| {
-        let mut mounts = manifest["deployments"][&one.name]["volumes"].as_array().into_iter().flatten();
-        mounts.any(|new| {
-            one.volumes.iter().any(|old| old.permission == Permission::ReadWrite && new["destination"] == old.destination)
-        })
-    };
-    for earlier in BTreeSet::from([Defaults::default().namespace, context.namespace(None)]) {
-        if let Some(found) = current(client, &earlier).await?.iter().find(has_its_data) {
-            return Err(CliError::wait_ended(
-                Exit::Conflict,
-                format!(
-                    "this folder selects the empty namespace '{namespace}', but '{earlier}/{}' may have its data",
-                    found.name
-                ),
-                format!("to use that data, always add: -n {earlier}; for a separate project, add once: -n {namespace}"),
-            ));
-        }
-    }
-    Ok(())
 }

@@ -1,6 +1,6 @@
 //! `ring deployment logs`: the output of the instances of deployments.
 
-mod printer;
+pub(crate) mod printer;
 mod requests;
 mod search;
 
@@ -8,26 +8,23 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use ring_api::client::Client;
-use ring_api::model::{Deployment, LogGap, LogItem, LogLine};
+use ring_api::model::{Deployment, LogGap, LogItem};
 use ring_api::query::{LogQuery, LogSearchQuery, StatusRange};
 use ring_types::{DeploymentId, InstanceId, InstanceState, Kind, Span, Timestamp};
 
 use super::indexes::check_parallel;
 use super::line_prefix::LinePrefix;
 use super::lookup::{find, find_in};
-use crate::amounts::counted;
 use crate::commands::namespaced::NamespaceArg;
 use crate::commands::scheduled::latest_run_or_self;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::output::{Reply, is_stdout_terminal, print_warning, stdout_info};
+use crate::released::logs::read_newest;
 use crate::resolve::Named;
-use crate::time::{format_time, parse_duration, parse_since};
-use printer::Printer;
+use crate::time::{parse_duration, parse_since};
+use printer::{Printer, gap_message};
 use search::Targets;
-
-/// Maximum number of lines that older control nodes return.
-const OLDER_LIMIT: usize = 20_000;
 
 #[derive(Debug, Args)]
 pub(crate) struct Logs {
@@ -157,17 +154,6 @@ fn count_instances(deployment: &Deployment, follow: bool) -> usize {
     if follow { deployment.desired_replicas as usize } else { ran }
 }
 
-/// The message for missing older output of an instance.
-fn deleted_output_warning(line: &LogLine) -> String {
-    let before = line.timestamp.map(|time| format!(" before {}", format_time(time))).unwrap_or_default();
-    format!("output of instance {} on node '{}'{before} was deleted: the runtime limits its size", line.instance, line.node)
-}
-
-/// The message for an instance without available output.
-fn gap_message(gap: &LogGap) -> String {
-    format!("no output of instance {} on node '{}': {}", gap.instance, gap.node, gap.reason)
-}
-
 /// Followed instances without available output.
 #[derive(Default)]
 struct Gaps {
@@ -212,7 +198,7 @@ async fn read(client: &Client, deployment: &Deployment, query: &LogQuery, printe
         match printer.flush_while_waiting(lines.next()).await? {
             Ok(Some(LogItem::Line(line))) => {
                 gaps.record_line(line.instance);
-                print(printer, line)?;
+                printer.line_after_warning(line)?;
             }
             Ok(Some(LogItem::Gap(gap))) => gaps.record_gap(&gap).iter().for_each(|text| print_warning(text)),
             Ok(None) if !has_started && !query.follow && deployment.indexes.is_none() => {
@@ -228,25 +214,6 @@ async fn read(client: &Client, deployment: &Deployment, query: &LogQuery, printe
         }
         has_started = true;
     }
-}
-
-fn print(printer: &mut Printer, line: LogLine) -> Result<(), CliError> {
-    if line.gap {
-        print_warning(&deleted_output_warning(&line));
-    }
-    printer.line(line)
-}
-
-/// Reads the newest lines in one request, as older control nodes need it. A newer control node returns no lines here.
-async fn read_newest(client: &Client, id: DeploymentId, query: &LogQuery, printer: &mut Printer) -> Result<Reply, CliError> {
-    let (lines, gaps) = client.logs(id, query).await?;
-    let limited = lines.len() >= OLDER_LIMIT && query.tail.is_none_or(|tail| tail as usize > OLDER_LIMIT);
-    for line in lines {
-        print(printer, line)?;
-    }
-    let more = (gaps.more > 0).then(|| format!("no output of {}", counted(gaps.more, "more instance")));
-    let limited = limited.then(|| format!("only the last {OLDER_LIMIT} lines are shown: the control node has an older release"));
-    Ok(Reply::default().warn(gaps.gaps.iter().map(gap_message).chain(more).chain(limited)))
 }
 
 /// The current deployment with this name, if it is another one.

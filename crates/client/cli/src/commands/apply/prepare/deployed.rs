@@ -32,6 +32,12 @@ pub(super) fn if_permitted<T>(result: Result<T, ClientError>) -> Result<Option<T
     }
 }
 
+/// The current versions of a namespace. A token without access to it sees none.
+pub(crate) async fn current(client: &Client, namespace: &Name) -> Result<Vec<Deployment>, CliError> {
+    let query = DeploymentQuery { namespaces: vec![namespace.to_string()], ..DeploymentQuery::default() };
+    Ok(if_permitted(client.deployments(&query).await)?.into_iter().flatten().filter(Deployment::stands).collect())
+}
+
 impl Deployed {
     pub(super) async fn read(client: &Client, loaded: &LoadedManifest) -> Result<Self, CliError> {
         let platforms = client.node_platforms().await.map_err(explain_old_server)?;

@@ -26,6 +26,7 @@ use crate::commands::image_progress::until_interrupt;
 use crate::error::CliError;
 use crate::output::{print_note, print_warning};
 use crate::released::continuity;
+use crate::released::labels;
 use crate::text::first_names;
 
 /// Other manifests need no further request, so they work with all servers and tokens.
@@ -98,7 +99,7 @@ pub(super) async fn write_secrets(client: &Client, loaded: &mut LoadedManifest, 
         print_warning("the secrets do not fit into the request, so they take effect at once, and no rollback restores them");
         loaded.sends_secrets = false;
     }
-    if loaded.sends_secrets { Ok(()) } else { restarts::write_secrets(client, loaded).await }
+    if loaded.sends_secrets { Ok(()) } else { labels::write_secrets(client, loaded).await }
 }
 
 async fn inspect(
@@ -114,7 +115,7 @@ async fn inspect(
     let images = Box::pin(Images::find(client, loaded, &deployed, builds)).await?;
     continuity::keep_ungrouped(client, loaded, &deployed).await?;
     continuity::fit_cluster(client, loaded, options).await?;
-    restarts::keep_labels(loaded, &deployed);
+    labels::keep_labels(loaded, &deployed);
     let failed = restarts::failed_jobs(loaded, &deployed);
     if !failed.is_empty() {
         let is_supported = release::plan(client, loaded, options).await?.complete_apply;

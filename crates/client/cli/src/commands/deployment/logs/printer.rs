@@ -8,13 +8,14 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::poll_immediate;
-use ring_api::model::{LogLine, LogStream};
+use ring_api::model::{LogGap, LogLine, LogStream};
 use ring_types::InstanceId;
 use tokio::time::timeout;
 
 use super::super::line_prefix::LinePrefix;
 use crate::error::CliError;
-use crate::output::BufferedStdout;
+use crate::output::{BufferedStdout, print_warning};
+use crate::time::format_time;
 
 /// Maximum size of other lines that wait for the end of a long line. Beyond this size, the long line is interrupted.
 const MAX_HELD_BYTES: usize = 1 << 20;
@@ -24,7 +25,12 @@ const HOLD_TIMEOUT: Duration = Duration::from_secs(1);
 /// One output stream of an instance.
 type StreamKey = (InstanceId, LogStream);
 
-pub(super) struct Printer {
+/// The message for an instance without available output.
+pub(crate) fn gap_message(gap: &LogGap) -> String {
+    format!("no output of instance {} on node '{}': {}", gap.instance, gap.node, gap.reason)
+}
+
+pub(crate) struct Printer {
     prefix: Option<LinePrefix>,
     /// For terminals: invalid UTF-8 becomes U+FFFD.
     text_only: bool,
@@ -69,6 +75,18 @@ impl Printer {
             self.out.flush()?;
         }
         Ok(next.await)
+    }
+
+    /// Prints a line, and warns if the output before it is missing.
+    pub(crate) fn line_after_warning(&mut self, line: LogLine) -> Result<(), CliError> {
+        if line.gap {
+            let before = line.timestamp.map(|time| format!(" before {}", format_time(time))).unwrap_or_default();
+            let (instance, node) = (line.instance, &line.node);
+            print_warning(&format!(
+                "output of instance {instance} on node '{node}'{before} was deleted: the runtime limits its size"
+            ));
+        }
+        self.line(line)
     }
 
     /// Prints a line, or holds it until the incomplete line has ended.
