@@ -12,11 +12,12 @@ use anyhow::{Context, Result};
 use futures::future::try_join_all;
 use hyper::Method;
 use ring_testkit::lab::IMAGE;
-use ring_testkit::{Cluster, Docker, Lab, Process, wait};
+use ring_testkit::{Cluster, Docker, Lab, Process, RingNode, wait};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use crate::connection::Connection;
+use crate::cpu::Reading;
 use crate::ring::NAMESPACE;
 use crate::start::cluster_with_network;
 use crate::stats::{Times, median, ms};
@@ -97,6 +98,17 @@ impl Case {
     }
 }
 
+/// One case on one system.
+#[derive(Clone, Copy)]
+struct Cost {
+    start: Duration,
+    removal: Duration,
+    /// Processor time of the whole machine during the start.
+    busy: Duration,
+    /// The part of it in the four nodes of ring, which also run during the turns of other systems.
+    nodes: Duration,
+}
+
 /// Runs each case `rounds` times on each system, in turns. Returns no tables if the host cannot run the lab.
 pub fn measure(runtime: &Runtime, rounds: usize) -> Result<Vec<Table>> {
     if let Some(reason) = ring_testkit::lab::unsupported(true) {
@@ -106,31 +118,37 @@ pub fn measure(runtime: &Runtime, rounds: usize) -> Result<Vec<Table>> {
     let lab = Lab::builder("swarm").hosts(["c1", "c2", "c3"]).docker_hosts(["a1"]).start()?;
     let bed = TestBed::new(runtime, &lab)?;
     let table = |subject| Table::new(&once(subject).chain(System::ALL.map(System::title)).collect::<Vec<_>>());
-    let (mut starts, mut removals) = (table("start"), table("removal"));
+    let (mut starts, mut removals, mut work) = (table("start"), table("removal"), table("processor time of the start"));
     out::progress(&format!("Docker {}", bed.docker.ok(["version", "--format", "{{.Server.Version}}"])?));
     // The first container of each system fills caches. It does not count.
     for system in System::ALL {
         runtime.block_on(bed.run(Case::Replicas(1), system, 0))?;
     }
     for case in Case::ALL {
-        let mut times = vec![(Vec::<Duration>::new(), Vec::new()); System::ALL.len()];
+        let mut times = vec![Vec::<Cost>::new(); System::ALL.len()];
         for round in 1..=rounds {
-            for (system, (started, removed)) in System::ALL.into_iter().zip(&mut times) {
-                let (ready, removal) = runtime.block_on(bed.run(case, system, round)).with_context(|| bed.cluster.log_tails())?;
-                out::progress(&format!("{}, {system:?}: {} / {}", case.title(), ms(ready), ms(removal)));
-                started.push(ready);
-                removed.push(removal);
+            for (system, costs) in System::ALL.into_iter().zip(&mut times) {
+                let cost = runtime.block_on(bed.run(case, system, round)).with_context(|| bed.cluster.log_tails())?;
+                out::progress(&format!("{}, {system:?}: {} / {}", case.title(), ms(cost.start), ms(cost.removal)));
+                costs.push(cost);
             }
         }
         for system in [System::SwarmBridge, System::SwarmOverlay] {
-            let pairs = times[system as usize].0.iter().zip(&times[System::Ring as usize].0);
-            starts.compare(&case.title(), system.title(), median(pairs.map(|(theirs, &ours)| theirs.div_duration_f64(ours))));
+            let pairs = times[system as usize].iter().zip(&times[System::Ring as usize]);
+            let ratios = pairs.map(|(theirs, ours)| theirs.start.div_duration_f64(ours.start));
+            starts.compare(&case.title(), system.title(), median(ratios));
         }
-        let cell = |rounds: &[Duration]| ms(Times::new(rounds.to_vec()).median());
-        starts.row(once(case.title()).chain(times.iter().map(|(started, _)| cell(started))));
-        removals.row(once(case.title()).chain(times.iter().map(|(_, removed)| cell(removed))));
+        let row = |title: String, part: fn(&Cost) -> Duration| {
+            once(title).chain(times.iter().map(move |rounds| ms(Times::new(rounds.iter().map(part).collect()).median())))
+        };
+        starts.row(row(case.title(), |cost| cost.start));
+        removals.row(row(case.title(), |cost| cost.removal));
+        if case.count() == 50 {
+            work.row(row(format!("{}, whole machine", case.title()), |cost| cost.busy));
+            work.row(row(format!("{}, nodes of ring", case.title()), |cost| cost.nodes));
+        }
     }
-    Ok(vec![starts, removals])
+    Ok(vec![starts, removals, work])
 }
 
 /// A cluster, and a Docker engine that is also a one-node Swarm.
@@ -163,18 +181,19 @@ impl<'a> TestBed<'a> {
         Ok(Self { cluster, leader, docker, events, image_id })
     }
 
-    /// Returns the time until all containers are ready, and the time until they are removed again.
-    async fn run(&self, case: Case, system: System, round: usize) -> Result<(Duration, Duration)> {
+    /// Starts the containers of a case and removes them again.
+    async fn run(&self, case: Case, system: System, round: usize) -> Result<Cost> {
         // This text is in the names of all containers of this run, and of no others.
         let name = format!(
             "{}{}r{round}x",
             format!("{system:?}").to_lowercase(),
             format!("{case:?}").replace(['(', ')'], "").to_lowercase()
         );
-        let start = now()?;
+        let nodes: Vec<_> = self.cluster.controls().iter().chain(self.cluster.agents()).filter_map(RingNode::pid).collect();
+        let (before, start) = (Reading::now(&nodes)?, now()?);
         let ids = self.create(case, system, &name).await?;
         let ready = self.event_time(case.last_event(), &name, case.count())?;
-        let removal_start = now()?;
+        let (after, removal_start) = (Reading::now(&nodes)?, now()?);
         self.remove(system, &ids).await?;
         if matches!((case, system), (Case::Jobs(_), System::SwarmBridge | System::SwarmOverlay)) {
             // Swarm keeps the containers of completed jobs after the removal of their service.
@@ -182,7 +201,8 @@ impl<'a> TestBed<'a> {
         }
         let removal = self.event_time("destroy", &name, case.count())?;
         let span = |from: u128, to: u128| Duration::from_nanos(u64::try_from(to.saturating_sub(from)).unwrap_or(u64::MAX));
-        Ok((span(start, ready), span(removal_start, removal)))
+        let [busy, nodes] = [after.busy_since(&before), after.since(&before).servers].map(Duration::from_secs_f64);
+        Ok(Cost { start: span(start, ready), removal: span(removal_start, removal), busy, nodes })
     }
 
     /// Returns the ids or names of the objects that the caller has to remove.
