@@ -50,6 +50,18 @@ fn later_sources_of_variables_have_priority() {
 }
 
 #[test]
+fn a_value_that_an_env_file_cuts_at_a_dollar_sign_is_reported() {
+    let manifest = "env_file: top.env\ndeployments: {a: {image: i, environment: {OWN: x}, env_file: own.env}}";
+    let own = "PW=pa$word\nQUOTED='pa$word'\nOWN=pa$word";
+    let station = Workstation::with(&[("ring.yaml", manifest), ("top.env", "TOP=a${NOPE}"), ("own.env", own)]);
+    let (applied, messages) = station.apply("ring.yaml");
+    assert_eq!(applied["a"]["environment"], json!({ "PW": "pa", "QUOTED": "pa$word", "OWN": "x" }));
+    let warned = ["TOP", "PW", "QUOTED", "OWN"].map(|name| messages.contains(&format!("without a value in {name}:")));
+    assert!(warned == [true, true, false, false] && !messages.contains("word"), "{messages}");
+    station.fails("apply --strict-env", "deployments.a.env_file: 'own.env' uses a variable without a value in PW");
+}
+
+#[test]
 fn a_changed_secret_updates_only_its_users() {
     let station = Workstation::with(&[
         ("deploy/a.yaml", "deployments: {a: {image: i, labels: [x=1], environment: {K: {secretRef: key}}}, b: {image: i}}"),

@@ -43,9 +43,9 @@ pub(super) fn apply(project: &Project<'_>, options: &Options) -> Result<Applied,
         let read = |path: &str| (project.read)(path).map(|bytes| String::from_utf8(bytes).unwrap());
         tree = Node::from_yaml(&tree.to_yaml()?)?;
         let given = options.environment.clone().overridden_by(Variables::from_pairs([("PWD", project.folder.to_str().unwrap())]));
-        let variables = take_variables(&mut tree, &given, &read).map_err(ManifestError::Invalid)?;
+        let variables = take_variables(&mut tree, &given, &read, &mut Vec::new()).map_err(ManifestError::Invalid)?;
         violations.extend(interpolate(&mut tree, &variables, true).violations);
-        violations.extend(take_env_files(&mut tree, &variables, &read));
+        violations.extend(take_env_files(&mut tree, &variables, &read, &mut Vec::new()));
     }
     let (client, more) = take_client_fields(&mut tree, &loaded.namespace);
     let files = take_in_files_as_bytes(&mut tree, |path, _| (project.read)(path).map_err(|error| error.to_string()));

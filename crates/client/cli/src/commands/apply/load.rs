@@ -66,7 +66,7 @@ pub(crate) fn from_manifests(
     let (variables, namespace) = (variables(&args.env_files)?, context.namespace(args.namespace.as_ref()));
     let load = |file: &Input| {
         let source = Source { folder: &file.folder, namespace: &namespace, variables: &variables, missing, needs };
-        let manifest = from_text(&file.text, source).map_err(|error| in_file(&file.name, error))?;
+        let manifest = from_text(&file.text, source, args.strict_env).map_err(|error| in_file(&file.name, error))?;
         Ok(LoadedFile { name: file.name.clone(), manifest })
     };
     let merged = merge::collect(files.iter().map(load).collect()).and_then(merge::merge);
@@ -160,13 +160,18 @@ struct Source<'a> {
     needs: Needs,
 }
 
-fn from_text(text: &str, source: Source<'_>) -> Result<LoadedManifest, ManifestError> {
-    let mut tree = Node::from_yaml(text)?;
+/// `is_strict`: an incomplete value of an env file is an error. As in a Compose project, CI alone does not make it one.
+fn from_text(text: &str, source: Source<'_>, is_strict: bool) -> Result<LoadedManifest, ManifestError> {
+    let (mut tree, mut cut) = (Node::from_yaml(text)?, Vec::new());
     let read = |path: &str| input::read_text(&source.folder.join(path));
-    let variables = take_variables(&mut tree, source.variables, &read).map_err(ManifestError::Invalid)?;
+    let variables = take_variables(&mut tree, source.variables, &read, &mut cut).map_err(ManifestError::Invalid)?;
     let mut found = interpolate(&mut tree, &variables, source.missing == MissingVariables::Error);
     let read_if_needed = |path: &str| if source.needs == Needs::Names { Ok(String::new()) } else { read(path) };
-    found.violations.extend(take_env_files(&mut tree, &variables, &read_if_needed));
+    found.violations.extend(take_env_files(&mut tree, &variables, &read_if_needed, &mut cut));
+    if is_strict {
+        found.violations.append(&mut cut);
+    }
+    found.warnings.extend(cut.iter().map(|one| format!("{}: {}", one.property_path, one.message)));
     from_tree(tree, Source { variables: &variables, ..source }, found)
 }
 
