@@ -71,6 +71,9 @@ fn a_pipeline_trusts_the_authority_from_its_environment() {
     let file = cluster.control(2).data_dir().join("identity/ca.crt").display().to_string();
     ring.clone().env("RING_HOST", hosts(&cluster)).env("RING_CA_FILE", file).ok(["node", "list"]).unwrap();
 
+    let other = pinned.clone().env("RING_CA_FINGERPRINT", "0".repeat(64)).run(["node", "list"]).unwrap().stderr;
+    assert!(other.contains("hint: RING_CA_FINGERPRINT names another") && !other.contains("ring login --host"), "{other}");
+
     let clear = format!("http://{}", cluster.control(0).api());
     let refused = pinned.clone().env("RING_HOST", &clear).run(["node", "list"]).unwrap();
     assert!(refused.code == Some(1) && refused.stderr.contains("plain HTTP address"), "{}", refused.stderr);

@@ -190,6 +190,14 @@ fn plain_sentence(sentence: &str) -> String {
 
 /// The next step after a failed TLS connection. The user has to compare a new fingerprint before using it.
 fn tls_step(host: &str, failure: &TlsFailure) -> String {
+    // `ring login` does not help: these variables have priority over what it stores.
+    let variable = ["RING_CA_FINGERPRINT", "RING_CA_FILE"].into_iter().find(|name| env_var(name).is_some());
+    if let (TlsFailure::Unknown(_) | TlsFailure::Other(_), Some(variable)) = (failure, variable) {
+        return format!(
+            "{variable} names another authority; compare the fingerprint with the one that a control node prints at its start, \
+             then correct the variable, or unset it to use the authority of `ring login`"
+        );
+    }
     match failure {
         TlsFailure::Unknown(seen) => format!(
             "if the control node printed the same fingerprint at its start, run: ring login --host {host} --ca-fingerprint {seen}; \

@@ -55,6 +55,7 @@ pub struct NoAuthority;
 /// # Errors
 /// [`NoAuthority`] if there is none, or one of them is invalid.
 pub fn authorities(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, NoAuthority> {
+    let pem = pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem);
     let found: Vec<_> = CertificateDer::pem_slice_iter(pem).collect::<Result<_, _>>().map_err(|_| NoAuthority)?;
     let mut roots = RootCertStore::empty();
     let usable = found.iter().all(|certificate: &CertificateDer<'static>| roots.add(certificate.clone()).is_ok());
