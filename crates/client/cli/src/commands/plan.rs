@@ -150,7 +150,7 @@ fn deployment_lines(one: &PlannedDeployment, style: DiffStyle, lines: &mut Vec<S
 fn describe_strategy(one: &PlannedDeployment) -> Option<&str> {
     Some(match one.how? {
         Manner::Create => return None,
-        Manner::Scale if one.changes.iter().all(|change| change.path == "replicas") => "only the number of replicas changes",
+        Manner::Scale if matches!(&one.changes[..], [only] if only.path == "replicas") => "only the number of replicas changes",
         Manner::Scale => "the change replaces no instance",
         Manner::Rolling => one.pace().unwrap_or("one instance at a time"),
         Manner::Replace => "the old version stops before the new one starts",
