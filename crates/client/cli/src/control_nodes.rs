@@ -84,13 +84,9 @@ pub(crate) async fn refresh(context: &Context) {
     let unchanged = before.filter(|nodes| nodes.is_valid_for(&named)).map(|nodes| ControlNodes { asked_at: now(), ..nodes });
     let nothing = || ControlNodes { named: named.to_string(), urls: Vec::new(), authority: None, asked_at: now() };
     let nodes = found.or(unchanged).unwrap_or_else(nothing);
-    // Another command may have changed the file in the meantime.
-    if let Ok(mut credentials) = Credentials::load(&path)
-        && let Some(credential) = credentials.get(&target.context).cloned()
-    {
-        credentials.set(&target.context, Credential { control_nodes: Some(nodes), ..credential });
-        let _ = credentials.save(&path);
-    }
+    let _ = Credentials::change(&path, |all| {
+        all.entry(target.context).and_modify(|credential| credential.control_nodes = Some(nodes));
+    });
 }
 
 #[cfg(test)]

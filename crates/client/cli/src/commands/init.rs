@@ -5,6 +5,7 @@ use ring_config::{KeyLocation, create_secret_key, docker_host_from_env, read_sec
 use ring_types::RuntimeKind;
 
 use super::doctor;
+use crate::config::{lock_folder_of, rewrite};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::host_checks::HostChecks;
@@ -44,16 +45,12 @@ pub(crate) async fn run(context: &Context, host: Option<&dyn HostChecks>, args: 
     if path.exists() && !args.force {
         return Err(CliError::Exists(path.clone()));
     }
-    let failed = |source| CliError::Write { path: path.clone(), source };
-    if let Some(parent) = path.parent() {
-        std::fs::create_dir_all(parent).map_err(failed)?;
-    }
     let docker_host = match KeyLocation::find(&context.paths) {
         KeyLocation::Prepared(_) => docker_host_from_env(),
         // An existing node keeps its engine.
         _ => context.file.server.runtime.docker.host.clone(),
     };
-    std::fs::write(path, config_template(args, docker_host)).map_err(failed)?;
+    lock_folder_of(path).and_then(|_lock| rewrite(path, &config_template(args, docker_host)))?;
     let mut reply = Reply::default().note(format!("configuration written: {}", path.display())).note(secret_key(context)?);
     let previous = &context.paths.config_file;
     if previous != path {

@@ -89,11 +89,8 @@ pub(super) async fn store_token(
     // The login also succeeds without the list of other control nodes.
     let session = target.client(Some(login.token.clone()))?;
     let control_nodes = if reads_cluster { control_nodes::fetch(&session, target).await.ok() } else { None };
-    let path = context.paths.credentials();
-    let mut credentials = Credentials::load(&path)?;
-    credentials
-        .set(&target.context, Credential { token: login.token.clone(), username: login.user.username.clone(), control_nodes });
-    credentials.save(&path)
+    let credential = Credential { token: login.token.clone(), username: login.user.username.clone(), control_nodes };
+    Credentials::store(&context.paths.credentials(), &target.context, credential)
 }
 
 /// Changes the control nodes of the selected context. The last one is replaced by the others that the cluster has named.
@@ -162,14 +159,11 @@ fn context_section(target: &Target) -> Result<ContextSection, CliError> {
 /// Deletes the local token even if no server can be reached.
 pub(crate) async fn logout(context: &Context) -> Result<Reply, CliError> {
     let target = context.target()?;
-    let path = context.paths.credentials();
-    let mut credentials = Credentials::load(&path)?;
-    if credentials.get(&target.context).is_none() {
+    if context.credential(&target)?.is_none() {
         return Ok(Reply::default().note(format!("not logged in at {}", target.hosts)));
     }
     let result = context.client()?.logout().await;
-    credentials.remove(&target.context);
-    credentials.save(&path)?;
+    Credentials::change(&context.paths.credentials(), |all| drop(all.remove(&target.context)))?;
     let reply = Reply::default().note(format!("logged out at {}", target.hosts));
     Ok(match result {
         Ok(_) => reply,

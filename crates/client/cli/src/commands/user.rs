@@ -158,13 +158,11 @@ fn read_or_prompt(file: Option<&Path>, label: &str, username: &str) -> Result<St
 /// Replaces the stored login session, which the new password has ended. Returns a note for the user.
 async fn log_in_again(context: &Context, username: &str, password: String) -> Result<&'static str, CliError> {
     let (target, path) = (context.target()?, context.paths.credentials());
-    let mut credentials = Credentials::load(&path)?;
-    let Some(before) = credentials.get(&target.context).filter(|one| one.username == username).cloned() else {
+    let Some(before) = context.credential(&target)?.filter(|one| one.username == username) else {
         return Ok("your login sessions have ended; log in again with: ring login");
     };
     let login = LoginRequest { username: username.to_owned(), password };
     let token = target.client(None)?.login(&login).await?.token;
-    credentials.set(&target.context, Credential { token, ..before });
-    credentials.save(&path)?;
+    Credentials::store(&path, &target.context, Credential { token, ..before })?;
     Ok("your other login sessions have ended")
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 use ring_config::write_private;
 use serde::{Deserialize, Serialize};
 
+use super::files::lock_folder_of;
 use super::known_nodes::ControlNodes;
 use crate::error::CliError;
 
@@ -40,10 +41,11 @@ impl Credentials {
         }
     }
 
-    /// Writes the file with mode 0600.
-    pub(crate) fn save(&self, path: &Path) -> Result<(), CliError> {
-        let text =
-            toml::to_string(self).map_err(|error| CliError::Config { path: path.to_owned(), message: error.to_string() })?;
+    /// Changes the newest content of the file, and writes it with mode 0600.
+    pub(crate) fn change(path: &Path, change: impl FnOnce(&mut BTreeMap<String, Credential>)) -> Result<(), CliError> {
+        let (_lock, mut all) = (lock_folder_of(path)?, Self::load(path)?);
+        change(&mut all.contexts);
+        let text = toml::to_string(&all).map_err(|error| CliError::Format("TOML", error.to_string()))?;
         write_private(path, &text).map_err(|source| CliError::Write { path: path.to_owned(), source })
     }
 
@@ -52,14 +54,9 @@ impl Credentials {
         self.contexts.get(context)
     }
 
-    /// Stores a token.
-    pub(crate) fn set(&mut self, context: &str, credential: Credential) {
-        self.contexts.insert(context.to_owned(), credential);
-    }
-
-    /// Deletes a token. Returns whether it existed.
-    pub(crate) fn remove(&mut self, context: &str) -> bool {
-        self.contexts.remove(context).is_some()
+    /// Stores the token of a context.
+    pub(crate) fn store(path: &Path, context: &str, credential: Credential) -> Result<(), CliError> {
+        Self::change(path, |all| drop(all.insert(context.to_owned(), credential)))
     }
 }
 
@@ -70,16 +67,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tokens_are_readable_only_by_their_owner() {
+    fn parallel_logins_keep_all_tokens_and_only_the_owner_reads_them() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("new/credentials.toml");
-        let mut all = Credentials::load(&path).unwrap();
-        all.set("a", Credential { token: "t".into(), username: "u".into(), control_nodes: None });
-        all.save(&path).unwrap();
+        let credential = || Credential { token: "t".into(), username: "u".into(), control_nodes: None };
+        let add =
+            |writer| (0..10).for_each(|number| Credentials::store(&path, &format!("{writer}{number}"), credential()).unwrap());
+        std::thread::scope(|scope| drop(["a", "b", "c", "d"].map(|writer| scope.spawn(move || add(writer)))));
         assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
-        let mut all = Credentials::load(&path).unwrap();
-        assert_eq!(all.get("a").unwrap().token, "t");
-        assert!(all.remove("a"));
-        assert!(!all.remove("a"));
+        let all = Credentials::load(&path).unwrap();
+        assert_eq!((all.contexts.len(), all.get("a0").unwrap().token.as_str()), (40, "t"));
     }
 }

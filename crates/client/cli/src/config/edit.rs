@@ -5,14 +5,12 @@ use std::path::Path;
 use ring_config::ContextSection;
 use toml_edit::{DocumentMut, Item, Table, TableLike, value};
 
+use super::files::{lock_folder_of, rewrite};
 use crate::error::CliError;
 
 /// Selects the current context.
-///
-/// # Errors
-/// [`CliError`] if the file cannot be read or written.
 pub(crate) fn use_context(path: &Path, name: &str) -> Result<(), CliError> {
-    let mut file = read(path)?;
+    let (_lock, mut file) = (lock_folder_of(path)?, read(path)?);
     if let Some(contexts) = file.get_mut("contexts").and_then(Item::as_table_like_mut) {
         for (key, section) in contexts.iter_mut() {
             if let Some(section) = section.as_table_like_mut() {
@@ -20,15 +18,12 @@ pub(crate) fn use_context(path: &Path, name: &str) -> Result<(), CliError> {
             }
         }
     }
-    write(path, &file)
+    rewrite(path, &file.to_string())
 }
 
 /// Writes the control nodes and the trusted authority of a context. The first context of a file becomes the current one.
-///
-/// # Errors
-/// [`CliError`] if the file cannot be read or written.
 pub(crate) fn put_context(path: &Path, name: &str, section: &ContextSection) -> Result<(), CliError> {
-    let mut file = read(path)?;
+    let (_lock, mut file) = (lock_folder_of(path)?, read(path)?);
     let broken = || not_a_table(path, name);
     let context = context_table(&mut file, name).ok_or_else(broken)?;
     context.insert("host", value(&section.host));
@@ -47,17 +42,14 @@ pub(crate) fn put_context(path: &Path, name: &str, section: &ContextSection) -> 
             None => api.remove(key),
         };
     }
-    write(path, &file)
+    rewrite(path, &file.to_string())
 }
 
 /// Writes the namespace of a context.
-///
-/// # Errors
-/// [`CliError`] if the file cannot be read or written.
 pub(crate) fn set_namespace(path: &Path, name: &str, namespace: &str) -> Result<(), CliError> {
-    let mut file = read(path)?;
+    let (_lock, mut file) = (lock_folder_of(path)?, read(path)?);
     context_table(&mut file, name).ok_or_else(|| not_a_table(path, name))?.insert("namespace", value(namespace));
-    write(path, &file)
+    rewrite(path, &file.to_string())
 }
 
 /// Finds or creates a context. `None` if the file has another value in its place.
@@ -89,14 +81,6 @@ fn read(path: &Path) -> Result<DocumentMut, CliError> {
     text.parse().map_err(|error: toml_edit::TomlError| CliError::Config { path: path.to_owned(), message: error.to_string() })
 }
 
-fn write(path: &Path, file: &DocumentMut) -> Result<(), CliError> {
-    let failed = |source| CliError::Write { path: path.to_owned(), source };
-    if let Some(parent) = path.parent() {
-        std::fs::create_dir_all(parent).map_err(failed)?;
-    }
-    std::fs::write(path, file.to_string()).map_err(failed)
-}
-
 #[cfg(test)]
 mod tests {
     use ring_config::{ApiSection, ConfigFile};
@@ -106,6 +90,16 @@ mod tests {
     fn section(host: &str, pin: Option<&str>) -> ContextSection {
         let api = ApiSection { scheme: "https".into(), port: 3030, ca_fingerprint: pin.map(str::to_owned), ca_file: None };
         ContextSection::at(host.into(), api)
+    }
+
+    #[test]
+    fn parallel_changes_lose_no_context() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("config.toml");
+        let add =
+            |writer| (0..10).for_each(|number| put_context(&path, &format!("{writer}{number}"), &section("h", None)).unwrap());
+        std::thread::scope(|scope| drop(["a", "b", "c", "d"].map(|writer| scope.spawn(move || add(writer)))));
+        assert_eq!(ConfigFile::load(&path).unwrap().contexts.len(), 40);
     }
 
     #[test]

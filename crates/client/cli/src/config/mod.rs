@@ -2,7 +2,9 @@
 
 mod credentials;
 pub(crate) mod edit;
+mod files;
 mod known_nodes;
 
 pub(crate) use credentials::{Credential, Credentials};
+pub(crate) use files::{lock_folder_of, rewrite};
 pub(crate) use known_nodes::ControlNodes;

@@ -12,6 +12,7 @@ use ring_config::write_private;
 use super::loaded::ComposeProject;
 use super::prepare::deployed::current;
 use crate::commands::image_names::repository;
+use crate::config::lock_folder_of;
 use crate::context::Context;
 use crate::env::is_ci;
 use crate::error::{CliError, Exit, io_message};
@@ -39,6 +40,7 @@ fn identity(context: &Context, project: &ComposeProject) -> Result<(String, Path
 
 /// Records the folder after an apply. A pipeline does not, because each of its runs can have another one.
 pub(super) fn remember(context: &Context, project: &ComposeProject) -> Result<(), CliError> {
+    let _lock = (!is_ci()).then(|| lock_folder_of(&known_file(context)));
     let (mut known, (key, folder)) = (known_folders(context), identity(context, project)?);
     let folders = known.entry(key).or_default();
     folders.retain(|other| other.exists());

@@ -43,8 +43,7 @@ fn random_password() -> Result<String, CliError> {
 /// expire after a day.
 pub(super) async fn log_in(context: &Context, target: &Target, password: &Path) -> Result<Client, CliError> {
     let path = context.paths.credentials();
-    let mut credentials = Credentials::load(&path)?;
-    if let Some(known) = credentials.get(CONTEXT) {
+    if let Some(known) = Credentials::load(&path)?.get(CONTEXT) {
         let client = target.client(Some(known.token.clone()))?;
         match client.me().await {
             Ok(_) => return Ok(client),
@@ -59,8 +58,7 @@ pub(super) async fn log_in(context: &Context, target: &Target, password: &Path) 
         Err(error) => return Err(error.into()),
     };
     let token = create_token(&session).await?;
-    credentials.set(CONTEXT, Credential { token: token.clone(), username: USER.to_owned(), control_nodes: None });
-    credentials.save(&path)?;
+    Credentials::store(&path, CONTEXT, Credential { token: token.clone(), username: USER.to_owned(), control_nodes: None })?;
     session.logout().await?;
     target.client(Some(token))
 }

@@ -8,6 +8,7 @@ use ring_config::write_private;
 use ring_types::JoinTokenId;
 use serde::{Deserialize, Serialize};
 
+use crate::config::lock_folder_of;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::time::now;
@@ -61,13 +62,14 @@ impl Records {
     }
 
     pub(super) fn change(&self, change: impl FnOnce(&mut Remembered)) -> Result<(), CliError> {
-        let mut content = self.load()?;
+        let (_lock, mut content) = (lock_folder_of(&self.file())?, self.load()?);
         change(&mut content);
         write(&self.file(), &toml::to_string(&content).map_err(|error| CliError::Format("TOML", error.to_string()))?)
     }
 
     /// The password of `admin`. It is stored before a host gets it, so that no interruption can lose it.
     pub(super) fn password_or_new(&self) -> Result<String, CliError> {
+        let _lock = lock_folder_of(&self.password_file())?;
         if let Some(known) = read(&self.password_file())? {
             return Ok(known);
         }

@@ -1,0 +1,62 @@
+//! Changes files that parallel commands read and write, and that belong to the user.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{MetadataExt as _, fchown};
+use std::path::Path;
+
+use ring_support::files::NewFile;
+
+use crate::error::CliError;
+
+/// Lets one command at a time read and replace a file, until the result is dropped. The lock is on the folder, because the file
+/// changes its identity. A command must not wait for anything while it has the lock.
+pub(crate) fn lock_folder_of(path: &Path) -> Result<File, CliError> {
+    let open = || {
+        let real = path.canonicalize().or_else(|_| std::path::absolute(path))?;
+        let folder = real.parent().unwrap_or(&real);
+        fs::create_dir_all(folder).and_then(|()| File::open(folder))
+    };
+    // A file system without locks must still work.
+    open().inspect(|folder| drop(folder.lock())).map_err(|source| CliError::Write { path: path.to_owned(), source })
+}
+
+/// Replaces a file in one step. Its owner, its permissions and the symbolic links to it stay.
+pub(crate) fn rewrite(path: &Path, text: &str) -> Result<(), CliError> {
+    let write = || {
+        let old = File::options().append(true).create(true).open(path)?.metadata()?;
+        let replace = || -> io::Result<File> {
+            let new = NewFile::unique(&path.canonicalize()?)?.fill(text.as_bytes())?;
+            fchown(new.file(), Some(old.uid()), Some(old.gid()))?;
+            new.with_mode(old.mode())?.commit()
+        };
+        match old.is_file().then(replace).transpose().map_err(|error| (error.kind(), error)) {
+            // Devices, mounted files, and those of other users or in their folders, can only be overwritten.
+            Ok(None) | Err((ErrorKind::ResourceBusy | ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem, _)) => {
+                fs::write(path, text)
+            }
+            result => result.map(drop).map_err(|(_, error)| error),
+        }
+    };
+    write().map_err(|source| CliError::Write { path: path.to_owned(), source })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::{PermissionsExt as _, symlink};
+
+    use super::*;
+
+    #[test]
+    fn a_rewrite_keeps_link_and_mode_and_never_changes_what_a_reader_has_opened() {
+        let dir = tempfile::tempdir().unwrap();
+        let (real, link) = (dir.path().join("real"), dir.path().join("link"));
+        symlink(&real, &link).unwrap();
+        rewrite(&link, "old").unwrap();
+        fs::set_permissions(&real, fs::Permissions::from_mode(0o640)).unwrap();
+        let reader = File::open(&link).unwrap();
+        rewrite(&link, "new").unwrap();
+        assert_eq!([io::read_to_string(reader).unwrap(), fs::read_to_string(&real).unwrap()], ["old", "new"]);
+        assert_eq!((link.is_symlink(), real.metadata().unwrap().mode() & 0o777), (true, 0o640));
+    }
+}
