@@ -34,21 +34,7 @@ impl BucketKeys {
     }
 
     pub(crate) fn for_location(self, location: BackupLocation, options: BucketOptions) -> Target {
-        let (Self { access_key, secret_key }, BucketOptions { authority, virtual_hosts }) = (self, options);
-        match location {
-            BackupLocation::Folder { path } => Target::Folder(path.into()),
-            BackupLocation::Bucket { endpoint, bucket, prefix, region } => Target::Bucket {
-                endpoint,
-                bucket,
-                prefix,
-                region,
-                access_key,
-                secret_key,
-                session_token: None,
-                authority,
-                virtual_hosts,
-            },
-        }
+        Target::at(location, options, self.access_key, self.secret_key)
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ring_types::{BackupLocation, BucketOptions};
 use rusty_s3::{Credentials, UrlStyle};
 
 use crate::bucket::{Account, Bucket};
@@ -39,6 +40,17 @@ pub enum Target {
 }
 
 impl Target {
+    /// A backup target of the cluster. A folder ignores the options and the keys.
+    pub fn at(location: BackupLocation, options: BucketOptions, access_key: String, secret_key: String) -> Self {
+        let (BucketOptions { authority, virtual_hosts }, session_token) = (options, None);
+        match location {
+            BackupLocation::Folder { path } => Self::Folder(path.into()),
+            BackupLocation::Bucket { endpoint, bucket, prefix, region } => {
+                Self::Bucket { endpoint, bucket, prefix, region, access_key, secret_key, session_token, authority, virtual_hosts }
+            }
+        }
+    }
+
     /// Writes, reads, lists and deletes a small object, in less than 15 seconds.
     pub fn verify(&self) -> Result<()> {
         let target = self.clone();

@@ -137,24 +137,8 @@ fn mounted_target(job: &Job, place: &BackupRepository, access: Access) -> Result
 }
 
 fn target(place: &BackupRepository) -> Result<Target> {
-    Ok(match location(place)? {
-        BackupLocation::Folder { path } => Target::Folder(path.into()),
-        BackupLocation::Bucket { endpoint, bucket, prefix, region } => {
-            let (access_key, secret_key) = (place.access_key.clone(), place.secret_key.clone());
-            let BucketOptions { authority, virtual_hosts } = BucketOptions::from_wire(place.options.clone().unwrap_or_default())?;
-            Target::Bucket {
-                endpoint,
-                bucket,
-                prefix,
-                region,
-                access_key,
-                secret_key,
-                session_token: None,
-                authority,
-                virtual_hosts,
-            }
-        }
-    })
+    let options = BucketOptions::from_wire(place.options.clone().unwrap_or_default())?;
+    Ok(Target::at(location(place)?, options, place.access_key.clone(), place.secret_key.clone()))
 }
 
 fn stored(backup: &ring_restic::Backup) -> StoredBackup {
