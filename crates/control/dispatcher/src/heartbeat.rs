@@ -5,7 +5,7 @@
 //! serve agents.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ring_proto::Wire;
@@ -15,6 +15,7 @@ use ring_proto::cluster::v1::{Contact, ContactsRequest};
 use ring_proto::state::v1 as wire;
 use ring_state::State;
 use ring_store::Store;
+use ring_support::lock;
 use ring_types::ingress::{ClusterTraffic, TrafficReport};
 use ring_types::{Cpu, Epoch, InstanceId, MemberId, NodeId, Span};
 use tokio::sync::watch;
@@ -92,7 +93,7 @@ impl HeartbeatForwarder {
             return;
         }
         // The lock keeps a report and its heartbeat in the same message.
-        let mut unsent = self.lock();
+        let mut unsent = lock(&self.unsent);
         if let Some(report) = report {
             self.reports.put(node, report, Instant::now());
         }
@@ -235,7 +236,7 @@ impl HeartbeatForwarder {
 
     /// Sends the collected heartbeats to the local sink. The leader has leader contact as long as a quorum follows it.
     fn check_quorum(&self) {
-        let batch = std::mem::take(&mut *self.lock());
+        let batch = std::mem::take(&mut *lock(&self.unsent));
         let me = self.store.status();
         for (node, unsent) in batch {
             self.record_in_sink(node, unsent.epoch, Span::from(unsent.at.elapsed()), &unsent.usage);
@@ -255,7 +256,7 @@ impl HeartbeatForwarder {
 
     async fn report_to_leader(&self, leader: MemberId) -> Result<(), String> {
         let (batch, mut reports) = {
-            let mut unsent = self.lock();
+            let mut unsent = lock(&self.unsent);
             (std::mem::take(&mut *unsent), self.reports.take(Instant::now()))
         };
         let contacts = batch.iter().map(|(node, unsent)| heartbeat_message(*node, unsent, reports.remove(node))).collect();
@@ -275,14 +276,10 @@ impl HeartbeatForwarder {
 
     /// Keeps unsent heartbeats for the next message, unless a newer one has arrived.
     fn requeue(&self, batch: BTreeMap<NodeId, UnsentHeartbeat>) {
-        let mut unsent = self.lock();
+        let mut unsent = lock(&self.unsent);
         for (node, contact) in batch {
             unsent.entry(node).or_insert(contact);
         }
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<NodeId, UnsentHeartbeat>> {
-        self.unsent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,11 +1,12 @@
 //! Connections to the other control nodes. Each connection is opened once and reused.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use ring_ca::pki::ExpectedMember;
 use ring_ca::tls::{DialError, Dialer};
 use ring_store::Store;
+use ring_support::lock;
 use ring_types::MemberId;
 use tonic::transport::Channel;
 
@@ -35,7 +36,7 @@ impl Peers {
             return Ok(channel);
         }
         let channel = self.dialer.dial(&address, ExpectedMember::Member(member)).await?;
-        self.lock().insert(member, (address, channel.clone()));
+        lock(&self.channels).insert(member, (address, channel.clone()));
         Ok(channel)
     }
 
@@ -59,10 +60,6 @@ impl Peers {
     }
 
     fn cached(&self, member: MemberId, address: &str) -> Option<Channel> {
-        self.lock().get(&member).filter(|(known, _)| known == address).map(|(_, channel)| channel.clone())
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<MemberId, (String, Channel)>> {
-        self.channels.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.channels).get(&member).filter(|(known, _)| known == address).map(|(_, channel)| channel.clone())
     }
 }

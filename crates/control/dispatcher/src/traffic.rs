@@ -1,7 +1,7 @@
 //! Carries the counts of ingress nodes to the leader, and their sums to the other control nodes.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use ring_proto::Wire;
@@ -9,6 +9,7 @@ use ring_proto::cluster::v1::TrafficRequest;
 use ring_proto::cluster::v1::control_service_client::ControlServiceClient;
 use ring_proto::state::v1 as wire;
 use ring_state::State;
+use ring_support::lock;
 use ring_types::ingress::{ClusterTraffic, TrafficReport};
 use ring_types::{MemberId, NodeId};
 use tokio::time::{Instant, timeout};
@@ -51,14 +52,14 @@ pub(super) struct UnsentReports(Mutex<BTreeMap<NodeId, (Instant, TrafficReport)>
 
 impl UnsentReports {
     pub(super) fn put(&self, node: NodeId, report: TrafficReport, now: Instant) {
-        let mut unsent = self.lock();
+        let mut unsent = lock(&self.0);
         let earlier = unsent.remove(&node).filter(|(at, _)| now.duration_since(*at) <= MAX_REPORT_AGE);
         unsent.insert(node, (now, report.replacing(earlier.map(|(_, report)| report))));
     }
 
     /// Removes all reports, and returns those for one message. Canaries have priority over the rates of routes.
     pub(super) fn take(&self, now: Instant) -> BTreeMap<NodeId, wire::TrafficReport> {
-        let mut reports = std::mem::take(&mut *self.lock());
+        let mut reports = std::mem::take(&mut *lock(&self.0));
         let mut free = MAX_BATCH_BYTES;
         let mut fits = |bytes: usize| free.checked_sub(bytes).map(|rest| free = rest).is_some();
         reports.retain(|_, (at, report)| {
@@ -70,10 +71,6 @@ impl UnsentReports {
             report.period = report.period.take().filter(|period| fits(period.encode().len()));
         }
         reports.into_iter().map(|(node, (_, report))| (node, report.to_wire())).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Instant, TrafficReport)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

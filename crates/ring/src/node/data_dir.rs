@@ -8,9 +8,10 @@ use std::fs::File;
 use std::io::{self, Read as _, Seek as _};
 use std::os::fd::AsRawFd as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use ring_runtime::KnownDir;
+use ring_support::lock;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Signal, getpid, kill_process};
 
@@ -45,10 +46,7 @@ impl OpenDir {
     /// Keeps the directory open until the process ends, and watches it. Returns [`Self::path`].
     pub(super) fn hold(self) -> io::Result<PathBuf> {
         let path = self.path();
-        NAMES
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push((path.display().to_string(), self.known.path().display().to_string()));
+        lock(&NAMES).push((path.display().to_string(), self.known.path().display().to_string()));
         let (mut table, real) = (File::open("/proc/self/mountinfo")?, self.known.path().canonicalize()?);
         let first = own_mounts(&mut table, &real);
         std::thread::Builder::new().name("data-dir".to_owned()).spawn(move || {
@@ -86,7 +84,7 @@ fn own_mounts(table: &mut File, dir: &Path) -> BTreeSet<PathBuf> {
 /// Replaces the paths through descriptors in a message with the real ones.
 pub(super) fn with_real_paths(text: &str) -> String {
     let mut text = text.to_owned();
-    for (own, real) in NAMES.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+    for (own, real) in lock(&NAMES).iter() {
         let mut parts = text.split(own.as_str());
         let mut replaced = parts.next().unwrap_or_default().to_owned();
         for part in parts {

@@ -8,11 +8,12 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ring_runtime::private_tmpfs;
+use ring_support::lock;
 use ring_types::InstanceId;
 use rustix::fs::OFlags;
 use serde::de::DeserializeOwned;
@@ -61,28 +62,24 @@ impl<Kept: Clone + Serialize + DeserializeOwned> SecretFiles<Kept> {
         {
             tracing::warn!(%instance, %error, "cannot write the environment to tmpfs, keeping it in memory only");
         }
-        self.memory().insert(instance, contents);
+        lock(&self.memory).insert(instance, contents);
     }
 
     /// The data of an instance, also from an earlier run of the agent.
     pub fn get(&self, instance: InstanceId) -> Option<Kept> {
-        let contents = self.memory().get(&instance).cloned();
+        let contents = lock(&self.memory).get(&instance).cloned();
         contents.or_else(|| serde_json::from_slice(&fs::read(self.path(instance)?).ok()?).ok())
     }
 
     /// Deletes the data of an instance.
     pub fn forget(&self, instance: InstanceId) {
-        self.memory().remove(&instance);
+        lock(&self.memory).remove(&instance);
         // The file usually does not exist.
         let _ = self.path(instance).map(fs::remove_file);
     }
 
     fn path(&self, instance: InstanceId) -> Option<PathBuf> {
         Some(self.dir.as_ref()?.join(instance.to_string()))
-    }
-
-    fn memory(&self) -> MutexGuard<'_, HashMap<InstanceId, Kept>> {
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

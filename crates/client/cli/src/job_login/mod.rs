@@ -4,12 +4,13 @@ mod cache;
 mod id_token;
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use ring_api::client::{Client, ClientError, TokenSource};
 use ring_api::errors::ErrorCode;
 use ring_api::model::OidcLogin;
 use ring_api::problem::Problem;
+use ring_support::lock;
 use ring_types::{Name, Timestamp};
 
 use crate::env::env_var;
@@ -68,13 +69,11 @@ impl JobLogin {
         Ok(Cached { token: reply.token, renew_at: Timestamp(now().0.midpoint(expires_at.0)), expires_at })
     }
 
-    fn held(&self) -> MutexGuard<'_, Option<(String, Option<Timestamp>)>> {
-        self.token.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// A request with an expired token would add a rejection to the audit log.
     fn is_usable(&self, rejected: Option<&str>) -> bool {
-        self.held().as_ref().is_some_and(|(token, end)| Some(token.as_str()) != rejected && end.is_none_or(|end| now() < end))
+        lock(&self.token)
+            .as_ref()
+            .is_some_and(|(token, end)| Some(token.as_str()) != rejected && end.is_none_or(|end| now() < end))
     }
 
     async fn replace(self: Arc<Self>, rejected: Option<String>) -> Result<(), ClientError> {
@@ -83,7 +82,7 @@ impl JobLogin {
             let old = self.current();
             let new =
                 self.obtain(old.as_deref()).await.map_err(|error| if old.is_some() { explain_end(error) } else { error })?;
-            *self.held() = Some((new.token, Some(new.expires_at).filter(|end| now() < *end)));
+            *lock(&self.token) = Some((new.token, Some(new.expires_at).filter(|end| now() < *end)));
         }
         Ok(())
     }
@@ -91,7 +90,7 @@ impl JobLogin {
 
 impl TokenSource for JobLogin {
     fn current(&self) -> Option<String> {
-        self.held().as_ref().map(|(token, _)| token.clone())
+        lock(&self.token).as_ref().map(|(token, _)| token.clone())
     }
 
     fn renew(self: Arc<Self>, rejected: Option<String>) -> Pin<Box<dyn Future<Output = Result<(), ClientError>> + Send>> {

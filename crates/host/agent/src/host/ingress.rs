@@ -1,12 +1,13 @@
 //! Passes the ingress view to the ingress of this host, and reads its status and its counts.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ring_proto::Wire as _;
 use ring_proto::agent::v1::{FoundRequests, RequestSearch, UsagePoint};
 use ring_runtime::Ingress;
+use ring_support::lock;
 use ring_types::ingress::{IngressEntry, IngressKey, IngressStatus, IngressUpdate, RouteMetrics, RoutePeriod, TrafficReport};
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -46,7 +47,7 @@ impl HostIngress {
     }
 
     fn remember_owners(&self, update: &IngressUpdate) {
-        let mut owners = self.owners.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut owners = lock(&self.owners);
         if update.complete {
             owners.clear();
         }
@@ -63,7 +64,7 @@ impl HostIngress {
     }
 
     fn record(&self, period: &RoutePeriod, history: &UsageHistory) {
-        let (owners, at_ms) = (self.owners.lock().unwrap_or_else(PoisonError::into_inner), ring_runtime::now().0);
+        let (owners, at_ms) = (lock(&self.owners), ring_runtime::now().0);
         for (owner, counts) in period.routes.iter().filter_map(|counts| Some((owners.get(&counts.route)?, counts))) {
             let (requests, errors, latency) = (counts.forwarded(), counts.failed(), counts.forwarded_latency());
             history.add(owner.clone(), &UsagePoint { at_ms, requests, errors, latency, ..UsagePoint::default() });
@@ -107,7 +108,7 @@ impl HostIngress {
                 self.record(period, history);
             }
             let report = report.and_then(limit_report);
-            let mut unsent = self.unsent();
+            let mut unsent = lock(&self.traffic);
             // After a failure, an older report must not show the leader a working process.
             *unsent = report.map(|report| report.replacing(unsent.take()));
         }
@@ -115,11 +116,7 @@ impl HostIngress {
 
     /// Removes and returns the counts for the next heartbeat.
     pub(crate) fn take_traffic(&self) -> Option<ring_proto::state::v1::TrafficReport> {
-        self.unsent().take().map(|report| report.to_wire())
-    }
-
-    fn unsent(&self) -> MutexGuard<'_, Option<TrafficReport>> {
-        self.traffic.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.traffic).take().map(|report| report.to_wire())
     }
 }
 

@@ -1,10 +1,11 @@
 //! Measures the CPU and memory usage of the host, and keeps the last hour in memory.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ring_proto::agent::v1::{HostSample, HostUsage};
 use ring_runtime::now;
+use ring_support::lock;
 use ring_types::Timestamp;
 use sysinfo::System;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
@@ -20,13 +21,13 @@ pub(crate) struct HostHistory(Mutex<HostUsage>);
 impl HostHistory {
     /// The size of the host and its newest `count` samples.
     pub(crate) fn last(&self, count: usize) -> HostUsage {
-        let usage = self.lock();
+        let usage = lock(&self.0);
         let samples = usage.samples[usage.samples.len().saturating_sub(count)..].to_vec();
         HostUsage { cpus: usage.cpus, memory_total_bytes: usage.memory_total_bytes, samples }
     }
 
     fn record(&self, at: Timestamp, system: &System) {
-        let mut usage = self.lock();
+        let mut usage = lock(&self.0);
         usage.cpus = system.cpus().len() as u32;
         usage.memory_total_bytes = system.total_memory();
         // The times stay ascending when the clock is set back.
@@ -36,10 +37,6 @@ impl HostHistory {
         }
         let cpu_permille = ((system.global_cpu_usage() * 10.0).round() as u32).min(1000);
         usage.samples.push(HostSample { at_ms: at.0, cpu_permille, memory_bytes: system.used_memory() });
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HostUsage> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -4,9 +4,10 @@
 //! A newer report replaces the older one and takes over its uncommitted content.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use ring_state::InstanceReport;
+use ring_support::lock;
 use ring_types::{InstanceId, InstanceState};
 use tokio::sync::Notify;
 
@@ -39,18 +40,18 @@ pub(crate) struct ReportBatch {
 impl Outbox {
     /// Requests the claim of an instance. The request stays until it is answered.
     pub(crate) fn ask_claim(&self, instance: InstanceId) {
-        self.pending().claims.insert(instance);
+        lock(&self.pending).claims.insert(instance);
         self.changed.notify_one();
     }
 
     /// Drops the claim request, because it is answered or no longer needed.
     pub(crate) fn drop_claim(&self, instance: InstanceId) {
-        self.pending().claims.remove(&instance);
+        lock(&self.pending).claims.remove(&instance);
     }
 
     /// Queues a report. It replaces an earlier report of the same instance and takes over its uncommitted content.
     pub(crate) fn report(&self, mut report: InstanceReport) {
-        let mut waiting = self.pending();
+        let mut waiting = lock(&self.pending);
         waiting.last += 1;
         let number = waiting.last;
         if let Some(place) = waiting.report_of.insert(report.instance, number)
@@ -65,7 +66,7 @@ impl Outbox {
 
     /// Drops everything for an instance that is not assigned to this node.
     pub(crate) fn forget(&self, instance: InstanceId) {
-        let mut waiting = self.pending();
+        let mut waiting = lock(&self.pending);
         waiting.claims.remove(&instance);
         if let Some(number) = waiting.report_of.remove(&instance) {
             waiting.reports.remove(&number);
@@ -74,19 +75,19 @@ impl Outbox {
 
     /// The claims to send next. They stay until they are answered.
     pub(crate) fn claims(&self) -> Vec<InstanceId> {
-        self.pending().claims.iter().take(BATCH).copied().collect()
+        lock(&self.pending).claims.iter().take(BATCH).copied().collect()
     }
 
     /// The reports to send next, oldest first. They stay until [`Outbox::committed`].
     pub(crate) fn reports(&self) -> ReportBatch {
-        let waiting = self.pending();
+        let waiting = lock(&self.pending);
         let (numbers, reports) = waiting.reports.iter().take(BATCH).map(|(number, report)| (*number, report.clone())).unzip();
         ReportBatch { reports, numbers }
     }
 
     /// Removes committed reports, except those that were replaced in the meantime. Returns the committed states.
     pub(crate) fn committed(&self, batch: ReportBatch) -> Vec<(InstanceId, InstanceState)> {
-        let mut waiting = self.pending();
+        let mut waiting = lock(&self.pending);
         for (number, report) in batch.numbers.iter().zip(&batch.reports) {
             // A report that was replaced meanwhile has a new number, so it stays and is sent next.
             if waiting.reports.remove(number).is_some() {
@@ -98,16 +99,12 @@ impl Outbox {
 
     /// Whether all reports are committed.
     pub(crate) fn is_empty(&self) -> bool {
-        self.pending().reports.is_empty()
+        lock(&self.pending).reports.is_empty()
     }
 
     /// Waits until something is added.
     pub(crate) async fn changed(&self) {
         self.changed.notified().await;
-    }
-
-    fn pending(&self) -> MutexGuard<'_, Pending> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

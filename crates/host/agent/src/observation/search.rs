@@ -7,11 +7,12 @@ mod source;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ring_proto::agent::v1::{LogPage, LogSearch};
 use ring_runtime::Runtime;
+use ring_support::lock;
 use ring_types::InstanceId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout};
@@ -81,7 +82,7 @@ impl Searches {
     }
 
     pub(crate) async fn next_page(&self, search: u64) -> Result<LogPage, String> {
-        let open = self.lock().remove(&search);
+        let open = lock(&self.idle).remove(&search);
         let (_, open) = open.ok_or("the search has ended, because the agent has restarted or the reader has paused too long")?;
         self.wait_for_page(search, open).await
     }
@@ -91,22 +92,18 @@ impl Searches {
         let page = timeout(PAGE_WAIT, open.pages.recv()).await.unwrap_or_else(|_| Some(LogPage::default()));
         let page = page.ok_or("internal error of the agent")?;
         if !page.done {
-            self.lock().insert(search, (Instant::now(), open));
+            lock(&self.idle).insert(search, (Instant::now(), open));
         }
         Ok(LogPage { search, ..page })
     }
 
     /// Ends a search before its last page.
     pub(crate) fn end(&self, search: u64) -> LogPage {
-        self.lock().remove(&search);
+        lock(&self.idle).remove(&search);
         LogPage { search, done: true, ..LogPage::default() }
     }
 
     pub(crate) fn end_idle(&self) {
-        self.lock().retain(|_, (since, _)| since.elapsed() < IDLE_TIMEOUT);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, (Instant, OpenSearch)>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.idle).retain(|_, (since, _)| since.elapsed() < IDLE_TIMEOUT);
     }
 }

@@ -1,11 +1,12 @@
 //! Resource usage of instances: the counters of the runtime, and the processor load computed from them.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use ring_proto::agent::v1 as wire;
 use ring_runtime::{InstanceStats, Runtime, RuntimeError};
+use ring_support::lock;
 use ring_types::InstanceId;
 
 /// Time between two measurements for a rate.
@@ -30,13 +31,13 @@ impl Sampler {
     /// Measures an instance. Without a measurement in the last 30 seconds, it measures twice, one second apart.
     pub(crate) async fn measure(&self, runtime: &dyn Runtime, instance: InstanceId) -> Result<Usage, RuntimeError> {
         let first = runtime.stats(instance).await?;
-        let earlier = self.last().insert(instance, first);
+        let earlier = lock(&self.last).insert(instance, first);
         if let Some(cpu_millis) = earlier.and_then(|earlier| rate(&earlier, &first)) {
             return Ok(Usage { stats: first, cpu_millis });
         }
         tokio::time::sleep(SAMPLE_INTERVAL).await;
         let second = runtime.stats(instance).await?;
-        if let Some(last) = self.last().get_mut(&instance) {
+        if let Some(last) = lock(&self.last).get_mut(&instance) {
             *last = second;
         }
         Ok(Usage { stats: second, cpu_millis: rate(&first, &second).unwrap_or_default() })
@@ -44,11 +45,7 @@ impl Sampler {
 
     /// Drops the measurement of a removed instance.
     pub(crate) fn forget(&self, instance: InstanceId) {
-        self.last().remove(&instance);
-    }
-
-    fn last(&self) -> MutexGuard<'_, BTreeMap<InstanceId, InstanceStats>> {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.last).remove(&instance);
     }
 }
 

@@ -1,9 +1,10 @@
 //! The load of instances that waits for the next heartbeat.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use ring_proto::agent::v1::InstanceUsage;
+use ring_support::lock;
 use ring_types::InstanceId;
 
 /// Measurements that were not sent yet: the newest one for each instance.
@@ -13,14 +14,10 @@ pub(crate) struct UsageBuffer(Mutex<BTreeMap<InstanceId, InstanceUsage>>);
 impl UsageBuffer {
     /// Removes and returns all measurements.
     pub(crate) fn take(&self) -> Vec<InstanceUsage> {
-        std::mem::take(&mut *self.lock()).into_values().collect()
+        std::mem::take(&mut *lock(&self.0)).into_values().collect()
     }
 
     pub(super) fn put(&self, instance: InstanceId, usage: InstanceUsage) {
-        self.lock().insert(instance, usage);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<InstanceId, InstanceUsage>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0).insert(instance, usage);
     }
 }

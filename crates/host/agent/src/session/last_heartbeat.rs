@@ -4,11 +4,12 @@
 //! answered heartbeat counts from the time when it was sent.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 use std::{fs, io};
 
 use ring_support::files::NewFile;
+use ring_support::lock;
 use ring_types::Span;
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
@@ -58,31 +59,27 @@ impl LastHeartbeat {
 
     /// Records that a control node answered the heartbeat sent at `sent`.
     pub(crate) fn record_answer(&self, sent: SinceBoot) {
-        let mut last = self.lock();
+        let mut last = lock(&self.times);
         last.answered = last.answered.max(sent);
     }
 
     /// Time since the last answered heartbeat.
     pub(crate) fn age(&self, now: SinceBoot) -> Span {
-        let elapsed = now.saturating_sub(self.lock().answered);
+        let elapsed = now.saturating_sub(lock(&self.times).answered);
         Span(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX))
     }
 
     /// Saves the last heartbeat for the next run of the agent. No fsync: after a crash of the host, the value is not used.
     pub(crate) fn save(&self) -> io::Result<()> {
-        let HeartbeatTimes { answered, saved } = *self.lock();
+        let HeartbeatTimes { answered, saved } = *lock(&self.times);
         if saved.is_some_and(|saved| answered < saved + SAVE_INTERVAL) {
             return Ok(());
         }
         let answered_ms = u64::try_from(answered.as_millis()).unwrap_or(u64::MAX);
         let bytes = serde_json::to_vec(&SavedHeartbeat { host_boot: self.host_boot.clone(), heard_ms: answered_ms })?;
         NewFile::create(&self.path)?.fill(&bytes)?.commit_volatile()?;
-        self.lock().saved = Some(answered);
+        lock(&self.times).saved = Some(answered);
         Ok(())
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, HeartbeatTimes> {
-        self.times.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use http_body_util::BodyExt;
@@ -17,6 +17,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
+use ring_support::lock;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
@@ -116,7 +117,7 @@ impl Receiver {
             hasher.update(&data);
             (self.reporter)(Progress::Reading { bytes });
         }
-        let (blob, mut uploads) = (hasher.finish(), self.uploads());
+        let (blob, mut uploads) = (hasher.finish(), lock(&self.uploads));
         if blob.digest == self.config {
             let mut bytes = Vec::new();
             file.read_to_end(&mut bytes).ok()?;
@@ -131,7 +132,7 @@ impl Receiver {
     pub(super) fn finish(&self, wanted: &[String]) -> Option<Received> {
         let config = self.received_config.get()?.clone();
         let mut layers = HashMap::new();
-        for file in self.uploads().drain(..) {
+        for file in lock(&self.uploads).drain(..) {
             let mut hasher = Hasher::default();
             io::copy(&mut decompress(file.clone()).ok()?.take(self.max_bytes), &mut hasher).ok()?;
             let blob = hasher.finish();
@@ -139,10 +140,6 @@ impl Receiver {
         }
         let is_complete = wanted.iter().all(|digest| *digest == config.digest || layers.contains_key(digest));
         is_complete.then_some(Received { config, layers })
-    }
-
-    fn uploads(&self) -> MutexGuard<'_, Vec<Section>> {
-        self.uploads.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

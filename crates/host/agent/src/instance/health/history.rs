@@ -1,8 +1,9 @@
 //! Recent probe results of one instance. In memory only: a restart of the agent clears them.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
+use ring_support::lock;
 use ring_types::{Span, Timestamp};
 
 /// Number of results for one instance, over all its checks. The oldest is dropped first.
@@ -29,7 +30,7 @@ pub(crate) struct History {
 
 impl History {
     pub(crate) fn add(&self, result: ProbeResult) {
-        let mut results = self.results();
+        let mut results = lock(&self.results);
         if results.len() >= MAX_RESULTS {
             results.pop_front();
         }
@@ -38,13 +39,9 @@ impl History {
 
     /// The last `limit` results, oldest first. 0 returns all of them.
     pub(crate) fn last(&self, limit: usize) -> Vec<ProbeResult> {
-        let results = self.results();
+        let results = lock(&self.results);
         let limit = if limit == 0 { MAX_RESULTS } else { limit };
         results.iter().skip(results.len().saturating_sub(limit)).cloned().collect()
-    }
-
-    fn results(&self) -> MutexGuard<'_, VecDeque<ProbeResult>> {
-        self.results.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
