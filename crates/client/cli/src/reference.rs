@@ -129,6 +129,8 @@ fn environment() -> String {
              Addresses without a scheme then use TLS",
         ),
         ("RING_CA_FILE", "PEM file with the trusted certificate authorities, instead of their fingerprints"),
+        ("HTTPS_PROXY", "HTTP proxy for control nodes; also `HTTP_PROXY`, `ALL_PROXY`, and these names in lower case"),
+        ("NO_PROXY", "domains, addresses and networks that need no proxy, comma separated and without ports"),
         ("RING_BUILD_ENGINE", "program that builds and exports images; default: `docker` if its daemon answers, else `podman`"),
         ("RING_CONFIG_DIR", "configuration directory; default: `ring` in `$XDG_CONFIG_HOME` or `~/.config`"),
         ("RING_CONFIG_FILE", "configuration file; default: `config.toml` in the configuration directory"),
