@@ -36,7 +36,23 @@ pub struct Answer {
     pub closes: bool,
 }
 
+/// ring has refused a request at once, and changed nothing.
+#[derive(Debug)]
+pub struct Busy;
+
+impl std::fmt::Display for Busy {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("the server is busy")
+    }
+}
+
 impl Answer {
+    /// Whether ring has refused the request because of its load.
+    pub fn is_busy(&self) -> bool {
+        self.status == StatusCode::SERVICE_UNAVAILABLE
+            && serde_json::from_slice::<Value>(&self.body).is_ok_and(|problem| problem["code"] == "server.busy")
+    }
+
     /// Returns the body as JSON, or an error if the status is not successful.
     pub fn json(&self) -> Result<Value> {
         self.success()?;
@@ -47,6 +63,9 @@ impl Answer {
     pub fn success(&self) -> Result<()> {
         if self.status.is_success() {
             return Ok(());
+        }
+        if self.is_busy() {
+            bail!(Busy);
         }
         bail!("status {}: {}", self.status, String::from_utf8_lossy(&self.body))
     }

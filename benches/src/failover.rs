@@ -107,7 +107,7 @@ fn elections_under_load(runtime: &Runtime) -> Result<Table> {
     let objects = runtime.block_on(ConfigObject::make(cluster.control(0).api(), cluster.token(), LOAD_CLIENTS))?;
     cluster.wait_same_state()?;
     let term = || ring::gauge(cluster.control(0), "ring_raft_term");
-    let mut table = Table::new(&["delay of each sync", "commits/s", "failed writes", "elections"]);
+    let mut table = Table::new(&["delay of each sync", "commits/s", "quick refusals", "other failures", "elections"]);
     for delay in SYNC_DELAYS {
         let before = term()?;
         for disk in &disks {
@@ -115,7 +115,8 @@ fn elections_under_load(runtime: &Runtime) -> Result<Table> {
         }
         let writers = runtime.block_on(RingWriter::many(&ring::addresses(&cluster), cluster.token(), &objects))?;
         let load = runtime.block_on(load::run(writers, LoadDurations { warm_up: Duration::ZERO, measured: LOAD_TIME }, &[]))?;
-        table.row([format!("{delay} ms"), format!("{:.0}", load.rate), load.failed.to_string(), (term()? - before).to_string()]);
+        let [refused, failed] = [load.refused, load.failed - load.refused].map(|count| count.to_string());
+        table.row([format!("{delay} ms"), format!("{:.0}", load.rate), refused, failed, (term()? - before).to_string()]);
     }
     Ok(table)
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use tokio::task::JoinSet;
 
+use crate::connection::Busy;
 use crate::cpu::{CpuUsage, Reading};
 use crate::stats::Times;
 
@@ -36,6 +37,8 @@ pub struct Load {
     pub latency: Times,
     /// Number of failed writes.
     pub failed: usize,
+    /// The part of them that ring has refused at once.
+    pub refused: usize,
     /// The first error.
     pub failure: Option<String>,
     /// Processor time.
@@ -61,6 +64,7 @@ struct Window {
 struct ClientResult {
     times: Vec<Duration>,
     failed: usize,
+    refused: usize,
     failure: Option<String>,
 }
 
@@ -82,13 +86,14 @@ pub async fn run<W: Writer>(writers: Vec<W>, durations: LoadDurations, servers: 
         let seen = seen.context("a client has panicked")?;
         all.times.extend(seen.times);
         all.failed += seen.failed;
+        all.refused += seen.refused;
         all.failure = all.failure.or(seen.failure);
     }
     if all.times.is_empty() {
         bail!("no write was successful: {}", all.failure.unwrap_or_default());
     }
     let rate = all.times.len() as f64 / durations.measured.as_secs_f64();
-    Ok(Load { rate, latency: Times::new(all.times), failed: all.failed, failure: all.failure, cpu })
+    Ok(Load { rate, latency: Times::new(all.times), failed: all.failed, refused: all.refused, failure: all.failure, cpu })
 }
 
 /// Writes until the end of the window. A write counts if its reply arrives in the window.
@@ -106,6 +111,7 @@ async fn client(mut writer: impl Writer, number: usize, window: Window) -> Clien
             Ok(()) => {}
             Err(error) => {
                 seen.failed += 1;
+                seen.refused += usize::from(error.is::<Busy>());
                 seen.failure.get_or_insert_with(|| format!("{error:#}"));
             }
         }

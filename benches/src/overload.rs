@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use hyper::{Method, StatusCode};
+use hyper::Method;
 use ring_testkit::cluster::Options;
 use ring_testkit::work::IN_TIME;
 use ring_testkit::{Cluster, wait};
@@ -148,8 +148,7 @@ impl Server {
         if !answer.closes {
             self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(connection);
         }
-        let code = || serde_json::from_slice::<Value>(&answer.body).map(|problem| problem["code"] == "server.busy");
-        if answer.status == StatusCode::SERVICE_UNAVAILABLE && code()? {
+        if answer.is_busy() {
             return Ok(false);
         }
         answer.success().map(|()| true)
