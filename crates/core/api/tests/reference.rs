@@ -45,7 +45,9 @@ In a `command`, a variable stays as it is written if the deployment sets it in `
 parallel jobs, and to `RING_SCHEDULED_TIME` in scheduled jobs.
 
 An env file has the syntax of Compose: `NAME=value` lines, comments after white space, quoted values with several lines, and `${NAME}` in
-values. Unlike in Compose, a `$` without a brace is a normal character. Lines can end with LF, CR LF or CR.
+values. Lines can end with LF, CR LF or CR. With `--env-file`, a `$` without a brace is a normal character. The field `env_file` also
+replaces `$NAME` and `$$`, as Compose does. There, a variable without a value is empty, with a warning, or an error with `--strict-env`.
+Single quotes keep each `$`.
 
 Durations are numbers with `ms`, `s`, `m`, `h` or `d`: `500ms`, `1m30s`.";
 

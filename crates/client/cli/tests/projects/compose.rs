@@ -56,6 +56,14 @@ fn a_converted_project_has_the_same_environment_and_contains_no_secret() {
 }
 
 #[test]
+fn a_conversion_warns_if_it_fixes_the_choice_of_an_env_file() {
+    let compose = "services: {a: {image: i, env_file: ['${FILE:-a.env}', b.env]}}";
+    let station = Workstation::with(&[("shop/compose.yaml", compose), ("shop/a.env", "A=1"), ("shop/b.env", "B=1")]);
+    let messages = station.succeeds("convert shop").err;
+    assert!(messages.contains("always reads the env file ./a.env:") && !messages.contains("b.env"), "{messages}");
+}
+
+#[test]
 fn a_second_folder_with_the_same_name_needs_a_confirmation() {
     let station = Workstation::with(&[
         ("a/blog/compose.yaml", DATABASE),

@@ -88,6 +88,10 @@ impl Text {
         }
     }
 
+    pub(crate) fn has_variable(&self) -> bool {
+        !self.references.is_empty()
+    }
+
     pub(crate) fn as_str(&self) -> &str {
         &self.value
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::context::{Context, Service};
 use crate::manifest::compose::model::paths::resolve;
-use crate::manifest::compose::model::{Data, Item, Rank};
+use crate::manifest::compose::model::{Data, Item, Rank, Text};
 use crate::manifest::variables::Variables;
 use crate::manifest::variables::dotenv::EnvReader;
 
@@ -76,6 +76,10 @@ fn refer_to_files(cx: &Context<'_>, service: &Service<'_>, own: &Item, expected:
     let files = &service["env_file"];
     let reference = |file: &Item| {
         let (mut long, path) = (file.clone(), cx.project.manifest_path(&file["path"]));
+        if file["path"].text().is_some_and(Text::has_variable) && !path.text().is_some_and(Text::has_variable) {
+            let reason = "the manifest always reads the env file {}: if its variable must select it, write the variable again";
+            cx.report.warn_about(Rank::Value, file, path.as_str(), reason);
+        }
         long.set("path", &path);
         if long.entries().count() == 1 { path } else { long }
     };
