@@ -57,19 +57,6 @@ impl Error {
         })
     }
 
-    /// True if the user must correct an argument or a field.
-    pub fn is_invalid_input(&self) -> bool {
-        matches!(
-            self,
-            Self::InvalidBuild { .. }
-                | Self::InvalidArchive { .. }
-                | Self::Selection { .. }
-                | Self::NoSuchPath(_)
-                | Self::SpecialFile(_)
-                | Self::InvalidExclude(_)
-        )
-    }
-
     /// The error for a path that the user has named.
     pub(crate) fn open(path: &Path, error: &io::Error) -> Self {
         match error.kind() {

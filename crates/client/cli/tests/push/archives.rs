@@ -137,7 +137,7 @@ async fn a_damaged_archive_adds_no_image() {
     ] {
         let cluster = Cluster::start().await;
         let error = push(&cluster, &archive).await.unwrap_err();
-        assert!(error.is_invalid_input() && error.to_string().contains(cause), "{cause}: {error}");
+        assert!(error.to_string().contains(cause), "{cause}: {error}");
         assert_eq!(cluster.node(0).commits, 0);
     }
 }
