@@ -44,9 +44,6 @@ pub(crate) fn answer(line: &[OsString], command: fn() -> clap::Command) -> bool 
 }
 
 /// The script that connects a shell with [`answer`].
-///
-/// # Errors
-/// [`CliError::Output`] if the script cannot be written to memory.
 pub(crate) fn script(shell: &dyn EnvCompleter) -> Result<String, CliError> {
     let mut script = Vec::new();
     shell.write_registration(VARIABLE, "ring", "ring", "ring", &mut script).map_err(CliError::Output)?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ring_api::client::{BY_HOST, Client, ClientTimeouts, Hosts, Trust};
 use ring_api::manifest::Defaults;
-use ring_config::{ApiSection, ConfigFile, Paths};
+use ring_config::{ApiSection, ConfigFile, KeyLocation, Paths};
 use ring_types::Name;
 
 use crate::config::{ControlNodes, Credential, Credentials};
@@ -106,8 +106,16 @@ const DEFAULT_CONTEXT: &str = "default";
 
 impl Context {
     pub(crate) fn load(globals: Globals) -> Result<Self, CliError> {
+        Self::load_with(globals, false)
+    }
+
+    /// A command that `replaces` the file ignores an invalid one, unless a node of this host needs its settings.
+    pub(crate) fn load_with(globals: Globals, replaces: bool) -> Result<Self, CliError> {
         let paths = Paths::resolve(globals.config.clone(), None)?;
-        let file = ConfigFile::load(&paths.config_file)?;
+        let file = match ConfigFile::load(&paths.config_file) {
+            Err(_) if replaces && matches!(KeyLocation::find(&paths), KeyLocation::Prepared(_)) => ConfigFile::default(),
+            result => result?,
+        };
         Ok(Self { paths, file, globals, used_api: Cell::new(false) })
     }
 
@@ -183,9 +191,6 @@ impl Context {
     }
 
     /// Creates a client with the token for this command.
-    ///
-    /// # Errors
-    /// [`CliError::NotLoggedIn`] if there is no token.
     pub(crate) fn client(&self) -> Result<Client, CliError> {
         let target = self.usable_target()?;
         // An unreadable file is only an error if it has to provide the token.

@@ -17,7 +17,7 @@ use crate::output::{Reply, print_warning};
 
 /// Runs a client command.
 pub(crate) async fn run(globals: Globals, command: Command, host: Option<&dyn HostChecks>) -> Result<Reply, CliError> {
-    let context = Context::load(globals)?;
+    let context = Context::load_with(globals, matches!(&command, Command::Init(args) if args.force))?;
     let lists_problems = matches!(command, Command::Doctor(_));
     let result = dispatch(&context, command, host).await;
     // A value that prevents the connection is already the error of the command, which then has not used the API.

@@ -16,6 +16,14 @@ pub(crate) struct Globals {
     pub(crate) config: Option<PathBuf>,
 }
 
+impl Globals {
+    /// The given options for a shell, each with a space after it.
+    pub(crate) fn written(&self) -> String {
+        let given = [("-c", self.context.clone()), ("--config", self.config.as_ref().map(|path| path.display().to_string()))];
+        given.into_iter().filter_map(|(option, value)| Some(format!("{option} {} ", crate::text::shell_word(&value?)))).collect()
+    }
+}
+
 /// Position of the command in the words after the program. Only global options can precede it.
 pub(crate) fn command_index(words: &[String]) -> usize {
     let mut at = 0;

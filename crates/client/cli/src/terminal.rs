@@ -27,9 +27,6 @@ pub(crate) struct RawMode {
 
 impl RawMode {
     /// Starts raw mode.
-    ///
-    /// # Errors
-    /// [`CliError::Input`] if the terminal does not support it.
     pub(crate) fn enter() -> Result<Self, CliError> {
         let failed = |error: rustix::io::Errno| CliError::Input("the terminal", error.into());
         let before = tcgetattr(io::stdin()).map_err(failed)?;

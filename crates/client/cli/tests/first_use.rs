@@ -112,3 +112,23 @@ fn habits_from_other_tools_get_the_next_step() {
     }
     assert_eq!(run(&home, "ps -A").0.code, 0);
 }
+
+#[test]
+fn a_hint_repeats_the_selected_context() {
+    let home = Home::new();
+    assert_eq!(run(&home, "context set-namespace shop").0.code, 0);
+    let hint = run(&home, "-c default deployment inspect web").0.err;
+    assert!(hint.contains("with: ring -c default deployment list"), "{hint}");
+    let unknown = run(&home, "-c other ps").0.err;
+    assert!(unknown.contains("not found") && !unknown.contains("ring -c other context"), "{unknown}");
+}
+
+#[test]
+fn init_writes_no_invalid_port_and_replaces_a_broken_file_on_request() {
+    let home = Home::new();
+    home.file("broken.toml", "x[");
+    assert!(run(&home, "--config broken.toml init --force --port 0").0.err.contains("--port"));
+    assert_eq!(run(&home, "--config broken.toml init").0.code, 1);
+    assert_eq!(run(&home, "--config broken.toml init --force").0.code, 0);
+    assert_eq!(run(&home, "--config broken.toml context").0.code, 0);
+}

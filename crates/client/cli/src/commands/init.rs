@@ -19,11 +19,11 @@ pub(crate) struct InitArgs {
     #[arg(long, value_parser = runtime)]
     runtime: Option<RuntimeKind>,
     /// Port of the REST API
-    #[arg(long, default_value_t = ring_api::API_PORT)]
+    #[arg(long, default_value_t = ring_api::API_PORT, value_parser = clap::value_parser!(u16).range(1..))]
     port: u16,
     /// Overwrite the configuration file, but keep the secret key
     #[arg(long)]
-    force: bool,
+    pub(crate) force: bool,
 }
 
 /// Parses a runtime. The single-host program kemeter/ring has more of them.
@@ -50,7 +50,7 @@ pub(crate) async fn run(context: &Context, host: Option<&dyn HostChecks>, args: 
         // An existing node keeps its engine.
         _ => context.file.server.runtime.docker.host.clone(),
     };
-    lock_folder_of(path).and_then(|_lock| rewrite(path, &config_template(args, docker_host)))?;
+    lock_folder_of(path).and_then(|_lock| rewrite(path, &config_template(args, docker_host), None))?;
     let mut reply = Reply::default().note(format!("configuration written: {}", path.display())).note(secret_key(context)?);
     let previous = &context.paths.config_file;
     if previous != path {

@@ -14,7 +14,7 @@ use crate::config::{Credential, Credentials, edit};
 use crate::context::{Context, Target, has_env_hosts, trust_from_env};
 use crate::control_nodes;
 use crate::error::CliError;
-use crate::output::Reply;
+use crate::output::{Reply, print_warning};
 use crate::password::read_password;
 
 /// `ring login`
@@ -66,7 +66,16 @@ pub(crate) async fn login(context: &Context, args: LoginArgs) -> Result<Reply, C
     };
     let has_role = args.browser.trust.is_none() || reply.user.role == Role::Admin;
     if args.selects_cluster() {
+        let shares_host =
+            |old: &Target| Some(old.parse_hosts().ok()?.urls().iter().any(|url| client.hosts().urls().contains(url)));
+        let stored = context.file.contexts.get(&target.context);
+        let old = stored.map(|old| Target { context: target.context.clone(), hosts: old.host.clone(), api: old.api.clone() });
         put_context(context, &target)?;
+        if let Some(Target { context, hosts, .. }) = old.filter(|old| !old.hosts.is_empty() && shares_host(old) == Some(false)) {
+            print_warning(&format!(
+                "context '{context}' no longer names {hosts}; for a separate context, use: ring -c NAME login"
+            ));
+        }
     }
     // Most rules for people lack `cluster:read`, and their printed command already names all control nodes.
     store_token(context, &target, &reply, has_role).await?;

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use ring_config::write_private;
 use serde::{Deserialize, Serialize};
 
-use super::files::lock_folder_of;
+use super::files::{lock_folder_of, rewrite};
 use super::known_nodes::ControlNodes;
 use crate::error::CliError;
 
@@ -46,7 +45,7 @@ impl Credentials {
         let (_lock, mut all) = (lock_folder_of(path)?, Self::load(path)?);
         change(&mut all.contexts);
         let text = toml::to_string(&all).map_err(|error| CliError::Format("TOML", error.to_string()))?;
-        write_private(path, &text).map_err(|source| CliError::Write { path: path.to_owned(), source })
+        rewrite(path, &text, Some(0o600))
     }
 
     /// The token of a context.

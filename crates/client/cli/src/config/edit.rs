@@ -18,7 +18,7 @@ pub(crate) fn use_context(path: &Path, name: &str) -> Result<(), CliError> {
             }
         }
     }
-    rewrite(path, &file.to_string())
+    rewrite(path, &file.to_string(), None)
 }
 
 /// Writes the control nodes and the trusted authority of a context. The first context of a file becomes the current one.
@@ -42,14 +42,14 @@ pub(crate) fn put_context(path: &Path, name: &str, section: &ContextSection) -> 
             None => api.remove(key),
         };
     }
-    rewrite(path, &file.to_string())
+    rewrite(path, &file.to_string(), None)
 }
 
 /// Writes the namespace of a context.
 pub(crate) fn set_namespace(path: &Path, name: &str, namespace: &str) -> Result<(), CliError> {
     let (_lock, mut file) = (lock_folder_of(path)?, read(path)?);
     context_table(&mut file, name).ok_or_else(|| not_a_table(path, name))?.insert("namespace", value(namespace));
-    rewrite(path, &file.to_string())
+    rewrite(path, &file.to_string(), None)
 }
 
 /// Finds or creates a context. `None` if the file has another value in its place.

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{MetadataExt as _, fchown};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
 use std::path::Path;
 
 use ring_support::files::NewFile;
@@ -21,18 +21,23 @@ pub(crate) fn lock_folder_of(path: &Path) -> Result<File, CliError> {
     open().inspect(|folder| drop(folder.lock())).map_err(|source| CliError::Write { path: path.to_owned(), source })
 }
 
-/// Replaces a file in one step. Its owner, its permissions and the symbolic links to it stay.
-pub(crate) fn rewrite(path: &Path, text: &str) -> Result<(), CliError> {
+/// Replaces a file in one step, if it differs. Its owner and the symbolic links to it stay, and without `mode` its permissions.
+pub(crate) fn rewrite(path: &Path, text: &str, mode: Option<u32>) -> Result<(), CliError> {
     let write = || {
-        let old = File::options().append(true).create(true).open(path)?.metadata()?;
+        if fs::read(path).is_ok_and(|old| old == text.as_bytes()) {
+            return Ok(());
+        }
+        let file = File::options().append(true).create(true).mode(mode.unwrap_or(0o666)).open(path)?;
+        let old = file.metadata()?;
         let replace = || -> io::Result<File> {
             let new = NewFile::unique(&path.canonicalize()?)?.fill(text.as_bytes())?;
             fchown(new.file(), Some(old.uid()), Some(old.gid()))?;
-            new.with_mode(old.mode())?.commit()
+            new.with_mode(mode.unwrap_or(old.mode()))?.commit()
         };
         match old.is_file().then(replace).transpose().map_err(|error| (error.kind(), error)) {
             // Devices, mounted files, and those of other users or in their folders, can only be overwritten.
             Ok(None) | Err((ErrorKind::ResourceBusy | ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem, _)) => {
+                mode.filter(|_| old.is_file()).map_or(Ok(()), |mode| file.set_permissions(fs::Permissions::from_mode(mode)))?;
                 fs::write(path, text)
             }
             result => result.map(drop).map_err(|(_, error)| error),
@@ -43,7 +48,7 @@ pub(crate) fn rewrite(path: &Path, text: &str) -> Result<(), CliError> {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::{PermissionsExt as _, symlink};
+    use std::os::unix::fs::symlink;
 
     use super::*;
 
@@ -52,11 +57,16 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (real, link) = (dir.path().join("real"), dir.path().join("link"));
         symlink(&real, &link).unwrap();
-        rewrite(&link, "old").unwrap();
+        rewrite(&link, "old", None).unwrap();
         fs::set_permissions(&real, fs::Permissions::from_mode(0o640)).unwrap();
         let reader = File::open(&link).unwrap();
-        rewrite(&link, "new").unwrap();
+        rewrite(&link, "new", None).unwrap();
         assert_eq!([io::read_to_string(reader).unwrap(), fs::read_to_string(&real).unwrap()], ["old", "new"]);
         assert_eq!((link.is_symlink(), real.metadata().unwrap().mode() & 0o777), (true, 0o640));
+        let identity = real.metadata().unwrap().ino();
+        rewrite(&link, "new", None).unwrap();
+        assert_eq!(real.metadata().unwrap().ino(), identity, "equal content needs no write");
+        rewrite(&link, "token", Some(0o600)).unwrap();
+        assert_eq!((link.is_symlink(), real.metadata().unwrap().mode() & 0o777), (true, 0o600));
     }
 }

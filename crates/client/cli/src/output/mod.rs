@@ -7,6 +7,7 @@ mod passthrough;
 mod print;
 mod progress_display;
 mod reply;
+mod selection;
 mod table_width;
 #[cfg(test)]
 mod tests;
@@ -21,5 +22,6 @@ pub use print::{print_data, print_error, print_error_message, print_note, print_
 pub(crate) use print::{print_remote_output, print_usage, print_warning, stdout_info};
 pub(crate) use progress_display::ProgressDisplay;
 pub(crate) use reply::{Reply, print_reply};
+pub(crate) use selection::repeat_options;
 pub(crate) use transfer_progress::TransferProgress;
 pub(crate) use view::{ListView, ObjectView, Row, TerminalInfo, View};

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use owo_colors::{OwoColorize, Style};
 use ring_api::model::LogStream;
 
+use super::selection::with_options;
 use super::view::TerminalInfo;
 use crate::error::{CliError, Exit};
 use crate::next_step::ErrorReport;
@@ -50,9 +51,6 @@ pub fn print_or_fail(line: &str) -> Result<(), CliError> {
 }
 
 /// Prints output of a remote program to the same stream of this process.
-///
-/// # Errors
-/// As for [`print_or_fail`].
 pub(crate) fn print_remote_output(stream: LogStream, bytes: &[u8]) -> Result<(), CliError> {
     let put = |out: &mut dyn Write| out.write_all(bytes).and_then(|()| out.flush());
     match stream {
@@ -77,6 +75,7 @@ pub fn print_note(line: &str) {
 
 /// Prints a warning to standard error.
 pub(crate) fn print_warning(line: &str) {
+    let line = with_options(line);
     if stderr_has_colour() {
         print_stderr(&format!("{} {line}", "warning:".yellow().bold()));
     } else {
@@ -118,7 +117,7 @@ fn print_report(failure: &ErrorReport) {
     }
     if let Some(hint) = &failure.hint {
         let word = if colour { "hint:".cyan().to_string() } else { "hint:".to_owned() };
-        print_stderr(&format!("{word} {hint}"));
+        print_stderr(&format!("{word} {}", with_options(hint)));
     }
 }
 

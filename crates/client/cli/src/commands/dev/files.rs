@@ -25,7 +25,7 @@ impl Files {
     pub(super) fn prepare_config(&self, docker_host: Option<String>) -> Result<(), CliError> {
         let Some(host) = docker_host.filter(|_| !self.process().exists() && !self.config().exists()) else { return Ok(()) };
         let text = format!("[server.runtime.docker]\nhost = {}\n", toml::Value::String(host));
-        crate::config::rewrite(&self.config(), &text)
+        crate::config::rewrite(&self.config(), &text, None)
     }
 
     pub(super) fn log(&self) -> PathBuf {

@@ -10,6 +10,7 @@ use crate::context::Context;
 use crate::control_nodes::candidates;
 use crate::error::CliError;
 use crate::output::Reply;
+use crate::text::shell_word;
 
 /// A variable, the option of `ring login` for the same setting, and the value.
 type Setting = (&'static str, &'static str, String);
@@ -70,9 +71,4 @@ fn lines(rule: &TrustRule, mut settings: Vec<Setting>) -> Vec<String> {
 /// A string of JSON is also one of YAML. Without quotes, a name or a fingerprint could be a number.
 fn yaml_text(text: &str) -> String {
     serde_json::Value::from(text).to_string()
-}
-
-fn shell_word(text: &str) -> String {
-    let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.,:/".contains(&byte));
-    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
