@@ -452,9 +452,6 @@ pub struct SnapshotReport {
 
 impl SnapshotInspect {
     /// Prints the report in the requested format.
-    ///
-    /// # Errors
-    /// [`CliError`] if the output cannot be written.
     pub fn show(&self, report: &SnapshotReport) -> Result<(), CliError> {
         let format = self.output.format;
         if matches!(format, Format::Json | Format::Yaml) {

@@ -10,9 +10,6 @@ use crate::output::print_note;
 use crate::text;
 
 /// Prompts for a password on a terminal. Otherwise, reads the first line of standard input.
-///
-/// # Errors
-/// [`CliError::Input`] if the input cannot be read.
 pub fn read_password(username: &str) -> Result<String, CliError> {
     let stdin = io::stdin();
     if !stdin.is_terminal() {

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use ring_planner::Heartbeat;
 use ring_state::State;
+use ring_support::lock;
 use ring_types::ingress::{ClusterTraffic, TrafficReport};
 use ring_types::{Cpu, Epoch, InstanceId, NodeId, Span};
 
@@ -30,7 +31,7 @@ impl Heartbeats {
 
     /// Records a heartbeat that a control node received `age` ago. One with an older epoch or time is ignored.
     pub fn record(&self, node: NodeId, epoch: Epoch, age: Span) {
-        let (mut heartbeats, received_at) = (self.lock(), steady_clock() - age);
+        let (mut heartbeats, received_at) = (lock(&self.heartbeats), steady_clock() - age);
         if heartbeats.get(&node).is_none_or(|last| (last.epoch, last.received_at) <= (epoch, received_at)) {
             heartbeats.insert(node, Heartbeat { epoch, received_at });
         }
@@ -61,13 +62,9 @@ impl Heartbeats {
 
     /// The last heartbeats in the cluster time. A later registration counts as a heartbeat, and deleted nodes are removed.
     pub(crate) fn snapshot(&self, state: &State, now: ClockSample) -> BTreeMap<NodeId, Heartbeat> {
-        let mut heartbeats = self.lock();
+        let mut heartbeats = lock(&self.heartbeats);
         heartbeats.retain(|id, last| state.node(*id).map(|node| *last = last.with_registration(node, now.steady)).is_some());
         let convert = |last: &Heartbeat| Heartbeat { received_at: now.to_cluster_time(last.received_at), ..*last };
         heartbeats.iter().map(|(node, last)| (*node, convert(last))).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Heartbeat>> {
-        self.heartbeats.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

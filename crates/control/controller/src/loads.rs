@@ -2,10 +2,11 @@
 //! new leader starts without them.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use ring_planner::Load;
 use ring_state::State;
+use ring_support::lock;
 use ring_types::{Cpu, InstanceId, NodeId, Span, Timestamp};
 
 /// Highest number of measurements for one instance.
@@ -25,7 +26,7 @@ pub(crate) struct Loads(Arc<Mutex<BTreeMap<InstanceId, LoadWindow>>>);
 impl Loads {
     /// Records a measurement. An older measurement or one from another node is ignored.
     pub(crate) fn record(&self, node: NodeId, instance: InstanceId, cpu: Cpu, at: Timestamp) {
-        let mut all = self.lock();
+        let mut all = lock(&self.0);
         let window = all.entry(instance).or_insert_with(|| LoadWindow { node, samples: VecDeque::new() });
         if window.node != node || window.samples.back().is_some_and(|(last, _)| *last >= at) {
             return;
@@ -38,16 +39,12 @@ impl Loads {
 
     /// Returns the mean load of each instance. Measurements older than `max_age` do not count.
     pub(crate) fn snapshot(&self, now: Timestamp, max_age: Span) -> BTreeMap<InstanceId, Load> {
-        self.lock().iter().filter_map(|(id, window)| Some((*id, window.load(now - max_age)?))).collect()
+        lock(&self.0).iter().filter_map(|(id, window)| Some((*id, window.load(now - max_age)?))).collect()
     }
 
     /// Removes instances that were deleted or belong to another node.
     pub(crate) fn prune(&self, state: &State) {
-        self.lock().retain(|id, window| state.instance(*id).is_some_and(|instance| instance.node == window.node));
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<InstanceId, LoadWindow>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0).retain(|id, window| state.instance(*id).is_some_and(|instance| instance.node == window.node));
     }
 }
 

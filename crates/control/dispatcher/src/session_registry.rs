@@ -2,11 +2,12 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use ring_proto::agent::v1::control_message::Message;
 use ring_proto::agent::v1::{Answer, ControlMessage, LogCredit, LogLine, Question, StreamCancel, StreamEnd, exec_output};
+use ring_support::lock;
 use ring_types::NodeId;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -76,7 +77,7 @@ impl SessionRegistry {
             streams: Mutex::default(),
             requests: PendingRequests::default(),
         });
-        if let Some(old) = self.lock().insert(node, line.clone()) {
+        if let Some(old) = lock(&self.inner.sessions).insert(node, line.clone()) {
             old.replaced.cancel();
         }
         SessionGuard { registry: self.clone(), node, session: line }
@@ -84,12 +85,12 @@ impl SessionRegistry {
 
     /// Returns true if the agent of `node` has a session with this control node.
     pub(super) fn has_session(&self, node: NodeId) -> bool {
-        self.lock().contains_key(&node)
+        lock(&self.inner.sessions).contains_key(&node)
     }
 
     /// Returns the number of agent sessions.
     pub fn sessions(&self) -> usize {
-        self.lock().len()
+        lock(&self.inner.sessions).len()
     }
 
     /// Opens a stream to the agent of `node`. The queue has room for `room` items. An agent that sends more loses the stream.
@@ -111,10 +112,10 @@ impl SessionRegistry {
         node: NodeId,
         room: usize,
     ) -> Result<(mpsc::Receiver<SessionItem>, StreamGuard), SessionError> {
-        let line = self.lock().get(&node).cloned().ok_or(SessionError::NotConnected)?;
+        let line = lock(&self.inner.sessions).get(&node).cloned().ok_or(SessionError::NotConnected)?;
         let stream = self.inner.next.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = mpsc::channel(room);
-        line.streams().insert(stream, sender);
+        lock(&line.streams).insert(stream, sender);
         let guard = StreamGuard { session: Arc::downgrade(&line), stream };
         Ok((receiver, guard))
     }
@@ -124,18 +125,14 @@ impl SessionRegistry {
     /// # Errors
     /// [`AgentRequestError::NotConnected`] when the agent has no session here, other errors without an answer.
     pub(super) async fn request(&self, node: NodeId, question: Question) -> Result<Answer, AgentRequestError> {
-        let line = self.lock().get(&node).map(Arc::downgrade).ok_or(AgentRequestError::NotConnected)?;
+        let line = lock(&self.inner.sessions).get(&node).map(Arc::downgrade).ok_or(AgentRequestError::NotConnected)?;
         ask(line, self.inner.next.fetch_add(1, Ordering::Relaxed), question).await
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<NodeId, Arc<SessionHandle>>> {
-        self.inner.sessions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for SessionGuard {
     fn drop(&mut self) {
-        let mut sessions = self.registry.lock();
+        let mut sessions = lock(&self.registry.inner.sessions);
         if sessions.get(&self.node).is_some_and(|line| line.number == self.session.number) {
             sessions.remove(&self.node);
         }
@@ -143,10 +140,6 @@ impl Drop for SessionGuard {
 }
 
 impl SessionHandle {
-    fn streams(&self) -> MutexGuard<'_, HashMap<u64, mpsc::Sender<SessionItem>>> {
-        self.streams.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the sender for messages to the agent. Callers must drop it soon, because each sender keeps the session open.
     pub(super) fn sender(&self) -> AgentSender {
         self.out.clone()
@@ -163,7 +156,7 @@ impl SessionHandle {
 
     /// Queues an item for the reader of a stream. The queue has room for all requested items, so a full queue ends the stream.
     pub(super) fn deliver(&self, stream: u64, item: SessionItem) {
-        let mut streams = self.streams();
+        let mut streams = lock(&self.streams);
         let Some(reader) = streams.get(&stream) else { return };
         if reader.try_send(item).is_err() {
             streams.remove(&stream);
@@ -193,7 +186,7 @@ impl SessionHandle {
         if self.requests.end(&end) {
             return;
         }
-        if let Some(reader) = self.streams().remove(&end.stream) {
+        if let Some(reader) = lock(&self.streams).remove(&end.stream) {
             // The queue has one place more than the window. If the agent flooded it, the reader sees an interrupted stream.
             let _ = reader.try_send(SessionItem::End(end));
         }
@@ -229,7 +222,7 @@ impl StreamGuard {
 impl Drop for StreamGuard {
     fn drop(&mut self) {
         let Some(line) = self.session.upgrade() else { return };
-        if line.streams().remove(&self.stream).is_some() {
+        if lock(&line.streams).remove(&self.stream).is_some() {
             line.cancel_stream(self.stream);
         }
     }

@@ -1,8 +1,9 @@
 //! Sends a view and its updates to a daemon.
 
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
+use ring_support::lock;
 use ring_types::ingress::{IngressUpdate, IngressView};
 use ring_types::network::{NetworkUpdate, NetworkView};
 use serde::Serialize;
@@ -71,13 +72,9 @@ impl<V: View> Default for Feed<V> {
 }
 
 impl<V: View> Feed<V> {
-    fn outbox(&self) -> MutexGuard<'_, Outbox<V>> {
-        self.outbox.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds an update without waiting.
     pub fn push(&self, update: V::Update) {
-        let mut outbox = self.outbox();
+        let mut outbox = lock(&self.outbox);
         match &mut outbox.queue {
             Some(queue) if queue.len() < MAX_QUEUED => queue.push(update.clone()),
             queue => *queue = None,
@@ -88,11 +85,11 @@ impl<V: View> Feed<V> {
 
     /// Forgets the view and all updates.
     pub fn clear(&self) {
-        *self.outbox() = Outbox { view: None, queue: None };
+        *lock(&self.outbox) = Outbox { view: None, queue: None };
     }
 
     fn take(&self) -> Vec<V::Update> {
-        let mut outbox = self.outbox();
+        let mut outbox = lock(&self.outbox);
         let queue = outbox.queue.replace(Vec::new());
         queue.unwrap_or_else(|| outbox.view.iter().map(V::complete).collect())
     }
@@ -105,7 +102,7 @@ impl<V: View> Feed<V> {
         check: R,
         watchdog: Watchdog,
     ) -> io::Error {
-        self.outbox().queue = None;
+        lock(&self.outbox).queue = None;
         let mut due = Instant::now() + watchdog.period;
         loop {
             let round = async {

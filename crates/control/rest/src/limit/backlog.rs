@@ -1,8 +1,10 @@
 //! Refuses requests at once when the store has more of them than it can finish in a second. See docs/design/raft.md#overload.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
+
+use ring_support::lock;
 
 /// A request counts once more for each of these in its body, because a large manifest costs as much as many small changes.
 const BYTES_PER_REQUEST: u64 = 1024;
@@ -94,16 +96,12 @@ impl Queue {
 impl Backlog {
     /// Whether another request may begin. The caller asks before it reads the body, so a refusal costs almost nothing.
     pub(crate) fn accepts(&self) -> bool {
-        self.lock().accepts(Instant::now())
+        lock(&self.0).accepts(Instant::now())
     }
 
     /// Counts a request until the result is dropped. Only the wait for the store counts, so a slow client delays no other one.
     pub(crate) fn enter(&self, weight: Weight) -> Waiting<'_> {
-        Waiting(self, self.lock().begin(Instant::now(), weight))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        Waiting(self, lock(&self.0).begin(Instant::now(), weight))
     }
 }
 
@@ -111,7 +109,7 @@ pub(crate) struct Waiting<'a>(&'a Backlog, u64);
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.0.lock().end(self.1, Instant::now());
+        lock(&self.0.0).end(self.1, Instant::now());
     }
 }
 

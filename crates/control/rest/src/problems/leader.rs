@@ -1,11 +1,12 @@
 //! The loops of the leader that measure symptoms and store the transitions of problems.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ring_planner::problems::{RouteWatch, Tracker, ranked};
 use ring_state::{Command, ProblemCommand, State, Symptom};
+use ring_support::lock;
 use ring_types::ingress::ClusterTraffic;
 use ring_types::{Feature, ProblemKind, ProblemSource, RequestId, Span, Timestamp};
 use ring_webhooks::HttpDeliverer;
@@ -25,12 +26,8 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 struct Measured(Arc<Mutex<BTreeMap<ProblemSource, Vec<Symptom>>>>);
 
 impl Measured {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<ProblemSource, Vec<Symptom>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn set(&self, source: ProblemSource, symptoms: Option<Vec<Symptom>>) {
-        self.lock().extend(symptoms.map(|symptoms| (source, symptoms)));
+        lock(&self.0).extend(symptoms.map(|symptoms| (source, symptoms)));
     }
 }
 
@@ -40,7 +37,7 @@ pub async fn watch_problems(app: App) {
     while let Ok(term) = leadership.wait_for(|now| now.is_me).await.map(|now| now.term) {
         let measured = Measured::default();
         for symptom in super::stored(&app.store.local_state()) {
-            measured.lock().entry(symptom.kind.source()).or_default().push(symptom.clone());
+            lock(&measured.0).entry(symptom.kind.source()).or_default().push(symptom.clone());
         }
         // A panic must not stop the control node, so each loop has its own task. Dropping the set ends them.
         let mut tasks = JoinSet::new();
@@ -128,6 +125,6 @@ fn observe(
     // A new leader has no counts before the first report.
     let traffic = routes.1.filter(|traffic| traffic.span > Span::ZERO || traffic.silent.is_empty());
     measured.set(ProblemSource::Traffic, traffic.map(|traffic| routes.0.observe(state, &traffic, &down, now, app.alerts)));
-    symptoms.extend(measured.lock().values().flatten().cloned());
+    symptoms.extend(lock(&measured.0).values().flatten().cloned());
     ranked(symptoms)
 }

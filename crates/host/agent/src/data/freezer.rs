@@ -5,11 +5,12 @@ use std::ffi::OsString;
 use std::io;
 use std::path::Path;
 use std::process::Stdio;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ring_runtime::{Runtime, now};
 use ring_support::jitter;
+use ring_support::lock;
 use ring_types::{InstanceId, RuntimeKind, Span, Timestamp};
 use tokio::process::{Child, Command};
 use tokio::sync::oneshot;
@@ -46,29 +47,25 @@ struct Facts {
 
 impl FreezeState {
     pub(crate) fn is_frozen(&self) -> bool {
-        self.facts().is_frozen
+        lock(&self.facts).is_frozen
     }
 
     pub(crate) fn was_ever_frozen(&self) -> bool {
-        self.is_frozen() || self.facts().thawed_at.is_some()
+        self.is_frozen() || lock(&self.facts).thawed_at.is_some()
     }
 
     /// Whether a freeze can explain the failure of a probe that began at this time.
     pub(crate) fn may_have_delayed(&self, probe: Timestamp) -> bool {
-        self.is_frozen() || self.facts().thawed_at.is_some_and(|at| probe < at + RECOVERY)
+        self.is_frozen() || lock(&self.facts).thawed_at.is_some_and(|at| probe < at + RECOVERY)
     }
 
     /// A stop thaws the instance, so no backup can rely on a freeze from now on.
     pub(crate) fn begin_stop(&self) {
-        self.facts().is_stopping = true;
+        lock(&self.facts).is_stopping = true;
     }
 
     pub(crate) fn is_stopping(&self) -> bool {
-        self.facts().is_stopping
-    }
-
-    fn facts(&self) -> MutexGuard<'_, Facts> {
-        self.facts.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.facts).is_stopping
     }
 }
 
@@ -95,7 +92,7 @@ impl Freezer {
         let recorded = self.recorded.lock().clone();
         for (instance, kind) in recorded {
             let Some((runtime, state)) = find(instance, kind) else { continue };
-            state.facts().is_frozen = true;
+            lock(&state.facts).is_frozen = true;
             let freezer = Arc::clone(self);
             self.spawn(async move { freezer.thaw(&*runtime, instance, &state).await });
         }
@@ -156,7 +153,7 @@ impl Freezer {
         if !self.recorded.save().await {
             return Err("cannot record the pause in the data directory of the agent: check its disk".into());
         }
-        state.facts().is_frozen = true;
+        lock(&state.facts).is_frozen = true;
         let frozen = runtime.freeze(instance).await;
         frozen.map_err(|error| format!("cannot freeze instance {}: {error}: try again, or use mode: dump", short_id(instance)))
     }
@@ -169,8 +166,8 @@ impl Freezer {
                 return;
             }
             let Err(error) = runtime.thaw(instance).await else {
-                state.facts().thawed_at = Some(now());
-                state.facts().is_frozen = false;
+                lock(&state.facts).thawed_at = Some(now());
+                lock(&state.facts).is_frozen = false;
                 self.recorded.lock().remove(&instance);
                 // An outdated record only causes another thaw.
                 self.recorded.save().await;
