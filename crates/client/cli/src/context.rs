@@ -9,7 +9,7 @@ use ring_api::manifest::Defaults;
 use ring_config::{ApiSection, ConfigFile, KeyLocation, Paths};
 use ring_types::Name;
 
-use crate::config::{ControlNodes, Credential, Credentials};
+use crate::config::{ControlNodes, Credential, Credentials, Origin};
 use crate::env::env_var;
 use crate::error::CliError;
 use crate::globals::Globals;
@@ -34,6 +34,11 @@ pub(crate) struct Target {
 }
 
 impl Target {
+    /// A context as its file has it, without the environment.
+    pub(crate) fn stored(name: &str, section: &ring_config::ContextSection) -> Self {
+        Self { context: name.to_owned(), hosts: section.host.clone(), api: section.api.clone() }
+    }
+
     /// Creates a client for the configured control nodes.
     pub(crate) fn client(&self, token: Option<String>) -> Result<Client, CliError> {
         self.client_with(token, None)
@@ -187,7 +192,22 @@ impl Context {
     }
 
     pub(crate) fn credential(&self, target: &Target) -> Result<Option<Credential>, CliError> {
-        Ok(Credentials::load(&self.paths.credentials())?.get(&target.context).cloned())
+        Ok(Credentials::load(&self.paths.credentials())?.get(&self.origin(target)).cloned())
+    }
+
+    /// Replaces or deletes the stored token of a context.
+    pub(crate) fn change_credential(
+        &self,
+        target: &Target,
+        change: impl FnOnce(Option<Credential>) -> Option<Credential>,
+    ) -> Result<(), CliError> {
+        Credentials::change(&self.paths.credentials(), self.origin(target), change)
+    }
+
+    fn origin(&self, target: &Target) -> Origin {
+        let (file, hosts) = (&self.paths.config_file, target.parse_hosts());
+        let urls = hosts.iter().flat_map(Hosts::urls).map(ToString::to_string).collect();
+        Origin { context: target.context.clone(), file: std::path::absolute(file).unwrap_or_else(|_| file.clone()), urls }
     }
 
     /// Creates a client with the token for this command.

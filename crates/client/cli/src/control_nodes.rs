@@ -12,13 +12,15 @@ use ring_api::{API_PORT, is_loopback};
 use ring_types::Span;
 use url::Url;
 
-use crate::config::{ControlNodes, Credential, Credentials};
+use crate::config::{ControlNodes, Credential};
 use crate::context::{Context, Target, has_env_hosts, single_attempt};
 use crate::error::CliError;
 use crate::time::now;
 
 /// Age at which a command refreshes the list.
 const REFRESH_AFTER: Span = Span::seconds(3600);
+/// A cluster with fewer than three control nodes is often just getting the others.
+const REFRESH_SMALL_AFTER: Span = Span::seconds(30);
 
 /// Timeouts for each control node while a command creates the list.
 const TIMEOUTS: ClientTimeouts = single_attempt(Duration::from_secs(2));
@@ -64,17 +66,16 @@ pub(crate) fn candidates(status: &ClusterStatus, named: &Hosts) -> (Vec<String>,
 
 /// Refreshes an old list. After a failure, the old list remains and the command still succeeds.
 pub(crate) async fn refresh(context: &Context) {
-    let path = context.paths.credentials();
     let Ok(target) = context.target() else { return };
     let Ok(named) = target.parse_hosts() else { return };
     // After a single sign-on without the list, each request for it would add a rejection to the audit log.
-    let may_ask = |credential: &&Credential| credential.control_nodes.is_some() || !credential.username.contains(':');
-    let list = |credentials: &Credentials| {
-        credentials.get(&target.context).filter(may_ask).map(|credential| credential.control_nodes.clone())
+    let may_ask = |credential: &Credential| credential.control_nodes.is_some() || !credential.username.contains(':');
+    let Some(Credential { control_nodes: before, .. }) = context.credential(&target).ok().flatten().filter(may_ask) else {
+        return;
     };
-    let Ok(Some(before)) = Credentials::load(&path).map(|credentials| list(&credentials)) else { return };
+    let life = |nodes: &ControlNodes| if matches!(nodes.urls.len(), 1 | 2) { REFRESH_SMALL_AFTER } else { REFRESH_AFTER };
     // With `RING_HOST`, commands use only the given hosts.
-    let is_due = |nodes: &ControlNodes| !nodes.is_valid_for(&named) || now() - REFRESH_AFTER > nodes.asked_at;
+    let is_due = |nodes: &ControlNodes| !nodes.is_valid_for(&named) || now() - life(nodes) > nodes.asked_at;
     if !before.as_ref().is_none_or(is_due) || has_env_hosts() {
         return;
     }
@@ -84,9 +85,7 @@ pub(crate) async fn refresh(context: &Context) {
     let unchanged = before.filter(|nodes| nodes.is_valid_for(&named)).map(|nodes| ControlNodes { asked_at: now(), ..nodes });
     let nothing = || ControlNodes { named: named.to_string(), urls: Vec::new(), authority: None, asked_at: now() };
     let nodes = found.or(unchanged).unwrap_or_else(nothing);
-    let _ = Credentials::change(&path, |all| {
-        all.entry(target.context).and_modify(|credential| credential.control_nodes = Some(nodes));
-    });
+    let _ = context.change_credential(&target, |stored| Some(Credential { control_nodes: Some(nodes), ..stored? }));
 }
 
 #[cfg(test)]

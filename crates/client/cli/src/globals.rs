@@ -18,9 +18,11 @@ pub(crate) struct Globals {
 
 impl Globals {
     /// The given options for a shell, each with a space after it.
-    pub(crate) fn written(&self) -> String {
+    pub(crate) fn written(&self) -> [String; 2] {
         let given = [("-c", self.context.clone()), ("--config", self.config.as_ref().map(|path| path.display().to_string()))];
-        given.into_iter().filter_map(|(option, value)| Some(format!("{option} {} ", crate::text::shell_word(&value?)))).collect()
+        given.map(|(option, value)| {
+            value.map(|value| format!("{option} {} ", crate::text::shell_word(&value))).unwrap_or_default()
+        })
     }
 }
 

@@ -129,6 +129,7 @@ fn init_writes_no_invalid_port_and_replaces_a_broken_file_on_request() {
     home.file("broken.toml", "x[");
     assert!(run(&home, "--config broken.toml init --force --port 0").0.err.contains("--port"));
     assert_eq!(run(&home, "--config broken.toml init").0.code, 1);
-    assert_eq!(run(&home, "--config broken.toml init --force").0.code, 0);
+    let replaced = run(&home, "--config broken.toml init --force").0;
+    assert!(replaced.code == 0 && replaced.err.contains("next: ring --config broken.toml server start"), "{}", replaced.err);
     assert_eq!(run(&home, "--config broken.toml context").0.code, 0);
 }

@@ -6,8 +6,8 @@ use ring_types::Name;
 use serde::Serialize;
 
 use crate::completion::{NamesOf, names};
-use crate::config::{Credentials, edit};
-use crate::context::Context;
+use crate::config::edit;
+use crate::context::{Context, Target};
 use crate::error::CliError;
 use crate::format::ListFormatArgs;
 use crate::job_login::JobLogin;
@@ -100,18 +100,19 @@ pub(crate) async fn run(context: &Context, args: ContextArgs) -> Result<Reply, C
 }
 
 fn entries(context: &Context) -> Result<Vec<Entry>, CliError> {
-    let credentials = Credentials::load(&context.paths.credentials())?;
     let current = context.target().map(|target| target.context).unwrap_or_default();
-    let entry = |(name, section): (&String, &ContextSection)| Entry {
-        name: name.clone(),
-        current: *name == current,
-        host: section.host.clone(),
-        scheme: section.api.scheme.clone(),
-        port: section.api.port,
-        user: credentials.get(name).map(|c| c.username.clone()).unwrap_or_default(),
-        namespace: section.namespace.clone(),
+    let entry = |(name, section): (&String, &ContextSection)| {
+        Ok(Entry {
+            name: name.clone(),
+            current: *name == current,
+            host: section.host.clone(),
+            scheme: section.api.scheme.clone(),
+            port: section.api.port,
+            user: context.credential(&Target::stored(name, section))?.map(|stored| stored.username).unwrap_or_default(),
+            namespace: section.namespace.clone(),
+        })
     };
-    Ok(context.file.contexts.iter().map(entry).collect())
+    context.file.contexts.iter().map(entry).collect()
 }
 
 /// Changes the current context in the file. Comments and all other content remain.

@@ -10,7 +10,7 @@ use ring_config::{ApiSection, ContextSection};
 use url::Url;
 
 use super::browser_login::{self, BrowserArgs};
-use crate::config::{Credential, Credentials, edit};
+use crate::config::{Credential, edit};
 use crate::context::{Context, Target, has_env_hosts, trust_from_env};
 use crate::control_nodes;
 use crate::error::CliError;
@@ -68,8 +68,7 @@ pub(crate) async fn login(context: &Context, args: LoginArgs) -> Result<Reply, C
     if args.selects_cluster() {
         let shares_host =
             |old: &Target| Some(old.parse_hosts().ok()?.urls().iter().any(|url| client.hosts().urls().contains(url)));
-        let stored = context.file.contexts.get(&target.context);
-        let old = stored.map(|old| Target { context: target.context.clone(), hosts: old.host.clone(), api: old.api.clone() });
+        let old = context.file.contexts.get(&target.context).map(|section| Target::stored(&target.context, section));
         put_context(context, &target)?;
         if let Some(Target { context, hosts, .. }) = old.filter(|old| !old.hosts.is_empty() && shares_host(old) == Some(false)) {
             print_warning(&format!(
@@ -99,7 +98,7 @@ pub(super) async fn store_token(
     let session = target.client(Some(login.token.clone()))?;
     let control_nodes = if reads_cluster { control_nodes::fetch(&session, target).await.ok() } else { None };
     let credential = Credential { token: login.token.clone(), username: login.user.username.clone(), control_nodes };
-    Credentials::store(&context.paths.credentials(), &target.context, credential)
+    context.change_credential(target, |_| Some(credential))
 }
 
 /// Changes the control nodes of the selected context. The last one is replaced by the others that the cluster has named.
@@ -172,7 +171,7 @@ pub(crate) async fn logout(context: &Context) -> Result<Reply, CliError> {
         return Ok(Reply::default().note(format!("not logged in at {}", target.hosts)));
     }
     let result = context.client()?.logout().await;
-    Credentials::change(&context.paths.credentials(), |all| drop(all.remove(&target.context)))?;
+    context.change_credential(&target, |_| None)?;
     let reply = Reply::default().note(format!("logged out at {}", target.hosts));
     Ok(match result {
         Ok(_) => reply,

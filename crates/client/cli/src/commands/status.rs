@@ -101,7 +101,7 @@ impl View for ShortView {
         if !rows.is_empty() {
             parts.push(ListView(rows).render(format, terminal)?);
         }
-        parts.push(format!("all fields: ring deployment inspect {}", deployment.full_name()));
+        parts.push(crate::output::with_options(&format!("all fields: ring deployment inspect {}", deployment.full_name())));
         Ok(parts.join("\n\n"))
     }
 }

@@ -7,7 +7,7 @@ use ring_api::client::Client;
 use ring_api::model::{ChangePassword as NewPassword, ChangeUser, CreateUser, LoginRequest, Role};
 
 use super::watch::show_list;
-use crate::config::{Credential, Credentials};
+use crate::config::Credential;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::format::ListArgs;
@@ -157,12 +157,12 @@ fn read_or_prompt(file: Option<&Path>, label: &str, username: &str) -> Result<St
 
 /// Replaces the stored login session, which the new password has ended. Returns a note for the user.
 async fn log_in_again(context: &Context, username: &str, password: String) -> Result<&'static str, CliError> {
-    let (target, path) = (context.target()?, context.paths.credentials());
+    let target = context.target()?;
     let Some(before) = context.credential(&target)?.filter(|one| one.username == username) else {
         return Ok("your login sessions have ended; log in again with: ring login");
     };
     let login = LoginRequest { username: username.to_owned(), password };
     let token = target.client(None)?.login(&login).await?.token;
-    Credentials::store(&path, &target.context, Credential { token, ..before })?;
+    context.change_credential(&target, |_| Some(Credential { token, ..before }))?;
     Ok("your other login sessions have ended")
 }

@@ -5,6 +5,6 @@ pub(crate) mod edit;
 mod files;
 mod known_nodes;
 
-pub(crate) use credentials::{Credential, Credentials};
+pub(crate) use credentials::{Credential, Credentials, Origin};
 pub(crate) use files::{lock_folder_of, rewrite};
 pub(crate) use known_nodes::ControlNodes;

@@ -70,7 +70,7 @@ pub(super) fn write_result(result: io::Result<()>) -> Result<(), CliError> {
 
 /// Prints a message to standard error.
 pub fn print_note(line: &str) {
-    print_stderr(line);
+    print_stderr(&with_options(line));
 }
 
 /// Prints a warning to standard error.
@@ -84,7 +84,7 @@ pub(crate) fn print_warning(line: &str) {
 }
 
 /// Ignores errors, because a closed standard error does not change the result.
-fn print_stderr(line: &str) {
+pub(crate) fn print_stderr(line: &str) {
     let _ = writeln!(io::stderr().lock(), "{line}");
 }
 
@@ -111,7 +111,7 @@ fn print_report(failure: &ErrorReport) {
         _ => ("error:", Style::new().red().bold()),
     };
     let word = if colour { word.style(style).to_string() } else { word.to_owned() };
-    print_stderr(&format!("{word} {}", failure.message));
+    print_stderr(&format!("{word} {}", with_options(&failure.message)));
     for detail in &failure.details {
         print_stderr(&format!("  {detail}"));
     }

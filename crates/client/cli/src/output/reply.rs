@@ -3,7 +3,6 @@
 use std::process::ExitCode;
 
 use super::print::{print_data, print_error, print_note, print_warning, stdout_info};
-use super::selection::with_options;
 use super::view::{TerminalInfo, View};
 use crate::error::CliError;
 use crate::format::Format;
@@ -96,7 +95,7 @@ pub(crate) fn print_reply(reply: &Reply) -> ExitCode {
     }
     let printed = reply.text(stdout_info()).and_then(|text| if text.is_empty() { Ok(()) } else { print_data(&text) });
     for line in &reply.notes {
-        print_note(&with_options(line));
+        print_note(line);
     }
     match printed {
         Ok(()) => ExitCode::from(reply.code),

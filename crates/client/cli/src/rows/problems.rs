@@ -28,12 +28,8 @@ fn problem(problem: &OpenProblem) -> String {
     let times: Vec<_> = [since, release, silence].into_iter().flatten().collect();
     let times = if times.is_empty() { String::new() } else { format!("\n      {}", times.join(", ")) };
     let label = if problem.critical { "DOWN" } else { "WARN" };
-    format!(
-        "{label}  {} {}{cause}{times}\n      next: {}",
-        printable(&problem.subject.title),
-        problem.summary,
-        printable(&problem.next_step)
-    )
+    let (title, next) = (printable(&problem.subject.title), printable(&problem.next_step));
+    crate::output::with_options(&format!("{label}  {title} {}{cause}{times}\n      next: {next}", problem.summary))
 }
 
 /// The message with its node and its repetitions.

@@ -162,7 +162,7 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
 
 fn print_request(args: &ApplyArgs, loaded: &LoadedManifest) -> Result<(), CliError> {
     if args.verbose {
-        print_note(&load::redacted_yaml(&loaded.json)?);
+        crate::output::print_stderr(&load::redacted_yaml(&loaded.json)?);
     }
     Ok(())
 }

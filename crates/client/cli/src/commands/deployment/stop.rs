@@ -96,7 +96,7 @@ impl StopRequest {
             let result = self.result(&versions)?;
             if result.is_none() {
                 waits_for = progress(deployment, &versions);
-                display.add_row(waits_for.clone());
+                display.add_row(crate::output::with_options(&waits_for));
                 if !display.is_visible() && !is_printed && self.sent_at.elapsed() >= QUIET_TIME {
                     print_note(&waits_for);
                     is_printed = true;

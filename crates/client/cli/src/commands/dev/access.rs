@@ -7,7 +7,7 @@ use ring_api::client::Client;
 use ring_api::model::{CreateToken, LoginRequest};
 use ring_config::write_private;
 
-use crate::config::{Credential, Credentials};
+use crate::config::Credential;
 use crate::context::{Context, Target};
 use crate::env::env_var;
 use crate::error::CliError;
@@ -42,9 +42,8 @@ fn random_password() -> Result<String, CliError> {
 /// Returns a client with the stored token. If there is no valid one, it creates a token that does not expire. A login session would
 /// expire after a day.
 pub(super) async fn log_in(context: &Context, target: &Target, password: &Path) -> Result<Client, CliError> {
-    let path = context.paths.credentials();
-    if let Some(known) = Credentials::load(&path)?.get(CONTEXT) {
-        let client = target.client(Some(known.token.clone()))?;
+    if let Some(known) = context.credential(target)? {
+        let client = target.client(Some(known.token))?;
         match client.me().await {
             Ok(_) => return Ok(client),
             Err(error) if error.status() == Some(401) => {}
@@ -58,7 +57,8 @@ pub(super) async fn log_in(context: &Context, target: &Target, password: &Path) 
         Err(error) => return Err(error.into()),
     };
     let token = create_token(&session).await?;
-    Credentials::store(&path, CONTEXT, Credential { token: token.clone(), username: USER.to_owned(), control_nodes: None })?;
+    let credential = Credential { token: token.clone(), username: USER.to_owned(), control_nodes: None };
+    context.change_credential(target, |_| Some(credential))?;
     session.logout().await?;
     target.client(Some(token))
 }

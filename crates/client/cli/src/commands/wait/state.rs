@@ -255,7 +255,7 @@ impl WaitState {
             }
             if let Some(canary) = self.canaries.of(deployment) {
                 for text in [format!("canary {}", canary_step(canary))].into_iter().chain(error_rates(canary)) {
-                    self.display.add_row(format!("  {text}"));
+                    self.display.add_row(crate::output::with_options(&format!("  {text}")));
                 }
             }
         }
