@@ -43,6 +43,18 @@ fn an_uncertain_name_selects_no_namespace() {
 }
 
 #[test]
+fn compose_file_adds_the_variables_of_its_folder_with_the_lowest_priority() {
+    let all = [
+        (".env", "COMPOSE_FILE=app/compose.yaml\nA=here"),
+        ("app/.env", "A=app\nB=${A}2\nCOMPOSE_PROJECT_NAME=other"),
+        ("app/compose.yaml", "services: {web: {image: '${A}-${B}'}}"),
+    ];
+    let loaded = in_memory(&all, |project| load(&project, &options())).unwrap();
+    assert_eq!(loaded.manifest.to_json()["deployments"]["web"]["image"], "here-here2");
+    assert_eq!(loaded.namespace.as_str(), "app");
+}
+
+#[test]
 fn only_a_single_standard_file_gets_further_files() {
     let listed = "COMPOSE_FILE=compose.yaml:prod.yaml";
     for (given, env, read) in [

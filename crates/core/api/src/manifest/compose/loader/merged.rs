@@ -56,6 +56,11 @@ pub(crate) fn load(project: &Project<'_>, options: &Options, report: &Report) ->
     }
     let (name, named_by_folder) = named.unwrap_or_else(|_| (Defaults::default().namespace, true));
     let variables = variables.overridden_by(Variables::from_pairs([("COMPOSE_PROJECT_NAME", name.as_str())]));
+    // `COMPOSE_FILE` can lead to another folder. Its `.env` adds variables, but must not rename a deployed project.
+    let has_moved = options.env_files.is_empty() && folder != clean(project.folder);
+    let further_files = if has_moved { discover::default_env_file(project, &folder)? } else { Vec::new() };
+    let further = discover::read_env_files(&further_files, &variables)?;
+    let variables = further.visible;
     let mut resolver = Resolver::new(project, report);
     let root = resolver.merge_files(&files, &folder, &variables)?;
     check_services(&root, &files[0], report)?;
@@ -66,10 +71,10 @@ pub(crate) fn load(project: &Project<'_>, options: &Options, report: &Report) ->
     if let Some(doubt) = doubt {
         report.reject(&root["services"], doubt);
     }
-    for name in read.iter().flat_map(|reader| &reader.incomplete) {
+    for name in read.iter().flat_map(|reader| &reader.incomplete).chain(&further.incomplete) {
         report.incomplete_value(&root["services"], name);
     }
-    let (mut all_env_files, env_files) = (resolver.env_files, env_files.unwrap_or_default());
+    let (mut all_env_files, env_files) = (resolver.env_files, [further_files, env_files.unwrap_or_default()].concat());
     all_env_files.retain(|included| env_files.iter().all(|own| own.path != included.path));
     all_env_files.extend(env_files);
     let stored = discover::read_env_files(&all_env_files, &environment).map(|reader| reader.visible).unwrap_or_default();
