@@ -100,7 +100,10 @@ impl ClientCommand {
     /// Runs the command, prints its output and returns the exit code. The process needs an installed rustls provider.
     /// `host` performs the checks of the runtime drivers. It is `None` in a build without drivers.
     pub fn run(self, host: Option<&dyn HostChecks>) -> ExitCode {
-        if let Some(options) = Some(self.globals.written()).filter(|options| !options.concat().is_empty()) {
+        // `ring dev` always selects its own context.
+        let context = self.globals.context.clone().filter(|_| !matches!(self.command, args::Command::Dev(_)));
+        let options = globals::Globals { context, ..self.globals.clone() }.written();
+        if !options.concat().is_empty() {
             let all = <args::Cli as clap::CommandFactory>::command();
             let names = all.get_subcommands().flat_map(clap::Command::get_name_and_visible_aliases);
             output::repeat_options(options, names.map(str::to_owned).collect());

@@ -41,7 +41,7 @@ impl CliError {
             Self::Ambiguous { .. } => "write the complete name, or a longer part of the id",
             Self::Write { .. } => "check the path, its permissions and the free space",
             Self::Config { .. } => "correct the file, then run the command again",
-            Self::Exists(_) => "overwrite it with --force",
+            Self::Exists(_) => "overwrite it with --force, which loses its content, such as contexts",
             Self::Host(_) => "the address comes from --host, RING_HOST or the context; show the contexts with: ring context",
             Self::PinnedPlainHttp { .. } => "start the address with https://",
             Self::NotLoggedIn(_) => "log in with: ring login, or set RING_TOKEN",

@@ -72,7 +72,7 @@ pub(crate) async fn login(context: &Context, args: LoginArgs) -> Result<Reply, C
         put_context(context, &target)?;
         if let Some(Target { context, hosts, .. }) = old.filter(|old| !old.hosts.is_empty() && shares_host(old) == Some(false)) {
             print_warning(&format!(
-                "context '{context}' no longer names {hosts}; for a separate context, use: ring -c NAME login"
+                "context '{context}' no longer names {hosts}; for a separate context, use: ring -c NAME login --host URL"
             ));
         }
     }

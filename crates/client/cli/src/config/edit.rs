@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use ring_config::ContextSection;
-use toml_edit::{DocumentMut, Item, Table, TableLike, value};
+use toml_edit::{DocumentMut, Item, Table, TableLike, Value, value};
 
 use super::files::{lock_folder_of, rewrite};
 use crate::error::CliError;
@@ -14,7 +14,7 @@ pub(crate) fn use_context(path: &Path, name: &str) -> Result<(), CliError> {
     if let Some(contexts) = file.get_mut("contexts").and_then(Item::as_table_like_mut) {
         for (key, section) in contexts.iter_mut() {
             if let Some(section) = section.as_table_like_mut() {
-                section.insert("current", value(key.get() == name));
+                set(section, "current", key.get() == name);
             }
         }
     }
@@ -26,21 +26,21 @@ pub(crate) fn put_context(path: &Path, name: &str, section: &ContextSection) -> 
     let (_lock, mut file) = (lock_folder_of(path)?, read(path)?);
     let broken = || not_a_table(path, name);
     let context = context_table(&mut file, name).ok_or_else(broken)?;
-    context.insert("host", value(&section.host));
+    set(context, "host", &section.host);
     let api = context.entry("api").or_insert_with(|| {
         let mut table = Table::new();
         table.set_dotted(true);
         Item::Table(table)
     });
     let api = api.as_table_like_mut().ok_or_else(broken)?;
-    api.insert("scheme", value(&section.api.scheme));
-    api.insert("port", value(i64::from(section.api.port)));
+    set(api, "scheme", &section.api.scheme);
+    set(api, "port", i64::from(section.api.port));
     let file_name = section.api.ca_file.as_ref().map(|file| file.display().to_string());
     for (key, text) in [("ca_fingerprint", section.api.ca_fingerprint.clone()), ("ca_file", file_name)] {
         match text {
-            Some(text) => api.insert(key, value(text)),
-            None => api.remove(key),
-        };
+            Some(text) => set(api, key, text),
+            None => drop(api.remove(key)),
+        }
     }
     rewrite(path, &file.to_string(), None)
 }
@@ -48,8 +48,16 @@ pub(crate) fn put_context(path: &Path, name: &str, section: &ContextSection) -> 
 /// Writes the namespace of a context.
 pub(crate) fn set_namespace(path: &Path, name: &str, namespace: &str) -> Result<(), CliError> {
     let (_lock, mut file) = (lock_folder_of(path)?, read(path)?);
-    context_table(&mut file, name).ok_or_else(|| not_a_table(path, name))?.insert("namespace", value(namespace));
+    set(context_table(&mut file, name).ok_or_else(|| not_a_table(path, name))?, "namespace", namespace);
     rewrite(path, &file.to_string(), None)
+}
+
+/// Keeps the comments above the key and after its value.
+fn set(table: &mut dyn TableLike, key: &str, new: impl Into<Value>) {
+    let mut new = new.into();
+    let Some(old) = table.get_mut(key).and_then(Item::as_value_mut) else { return drop(table.insert(key, Item::Value(new))) };
+    new.decor_mut().clone_from(old.decor());
+    *old = new;
 }
 
 /// Finds or creates a context. `None` if the file has another value in its place.
@@ -90,6 +98,19 @@ mod tests {
     fn section(host: &str, pin: Option<&str>) -> ContextSection {
         let api = ApiSection { scheme: "https".into(), port: 3030, ca_fingerprint: pin.map(str::to_owned), ca_file: None };
         ContextSection::at(host.into(), api)
+    }
+
+    #[test]
+    fn a_changed_key_keeps_its_comments() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("config.toml");
+        let text = |current: bool, namespace: &str| {
+            format!("[contexts.a]\n# above\ncurrent = {current} # why\nnamespace = \"{namespace}\" # ns\n")
+        };
+        std::fs::write(&path, text(false, "x")).unwrap();
+        use_context(&path, "a").unwrap();
+        set_namespace(&path, "a", "y").unwrap();
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), text(true, "y"));
     }
 
     #[test]

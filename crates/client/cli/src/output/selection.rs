@@ -17,7 +17,9 @@ pub(crate) fn with_options(text: &str) -> String {
     for (at, name) in text.rmatch_indices("ring ").filter(|(at, _)| *at == 0 || text[..*at].ends_with([' ', '`', '\n'])) {
         let rest = &text[at + name.len()..];
         let starts = |command: &str| rest.strip_prefix(command).is_some_and(|next| !next.starts_with(char::is_alphabetic));
-        if commands.iter().any(|command| starts(command)) && !FOR_OTHER_HOSTS.into_iter().any(starts) {
+        if rest.starts_with("-c ") && !rest.contains(config) {
+            result.insert_str(at + name.len(), config);
+        } else if commands.iter().any(|command| starts(command)) && !FOR_OTHER_HOSTS.into_iter().any(starts) {
             let context = if WITHOUT_CONTEXT.into_iter().any(starts) { "" } else { context };
             result.insert_str(at + name.len(), &format!("{context}{config}"));
         }

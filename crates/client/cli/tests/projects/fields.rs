@@ -58,7 +58,9 @@ fn a_value_that_an_env_file_cuts_at_a_dollar_sign_is_reported() {
     assert_eq!(applied["a"]["environment"], json!({ "PW": "pa", "QUOTED": "pa$word", "OWN": "x" }));
     let warned = ["TOP", "PW", "QUOTED", "OWN"].map(|name| messages.contains(&format!("without a value in {name}:")));
     assert!(warned == [true, true, false, false] && !messages.contains("word"), "{messages}");
-    station.fails("apply --strict-env", "deployments.a.env_file: 'own.env' uses a variable without a value in PW");
+    let error =
+        station.fails("apply --strict-env", "deployments.a.env_file: 'own.env' uses a variable without a value in PW").err;
+    assert!(error.ends_with("ring.yaml --strict-env\n"), "{error}");
 }
 
 #[test]

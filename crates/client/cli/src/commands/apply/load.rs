@@ -70,7 +70,7 @@ pub(crate) fn from_manifests(
         Ok(LoadedFile { name: file.name.clone(), manifest })
     };
     let merged = merge::collect(files.iter().map(load).collect()).and_then(merge::merge);
-    merged.map_err(|error| with_env_files(error, &args.env_files))
+    merged.map_err(|error| with_same_variables(error, args))
 }
 
 fn from_project(project: ComposeProject, args: &ManifestArgs, needs: Needs) -> Result<LoadedManifest, CliError> {
@@ -110,14 +110,14 @@ pub(crate) fn in_file(file: &str, error: ManifestError) -> CliError {
 }
 
 /// The hint for a wrong manifest ends with a command that checks it. That command needs the same variables.
-fn with_env_files(error: CliError, env_files: &[PathBuf]) -> CliError {
-    let (CliError::Syntax { .. } | CliError::Invalid { .. }, [_, ..], Some(step)) = (&error, env_files, error.next_step()) else {
+fn with_same_variables(error: CliError, args: &ManifestArgs) -> CliError {
+    let files = args.env_files.iter().map(|path| format!(" -e {}", text::shell_word(&path.to_string_lossy())));
+    let options: String = files.chain(args.strict_env.then(|| " --strict-env".to_owned())).collect();
+    let (CliError::Syntax { .. } | CliError::Invalid { .. }, false, Some(step)) = (&error, options.is_empty(), error.next_step())
+    else {
         return error;
     };
-    let paths =
-        env_files.iter().map(|path| path.to_str().filter(|path| !path.contains(char::is_whitespace)).unwrap_or("ENVFILE"));
-    let hint = paths.fold(step, |step, path| format!("{step} -e {path}"));
-    CliError::Failed { message: error.to_string(), details: error.details(), hint: Some(hint) }
+    CliError::Failed { message: error.to_string(), details: error.details(), hint: Some(step + &options) }
 }
 
 /// A later file has priority over an earlier one, and can refer to its values.
