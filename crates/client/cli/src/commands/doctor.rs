@@ -49,6 +49,9 @@ pub(crate) async fn run(context: &Context, host: Option<&dyn HostChecks>, args: 
     let client = if logged_in { context.client().ok() } else { None };
     let (network, firewall) = network::check_network(client, host, &node.paths.data_dir).await;
     checks.extend(cluster.into_iter().chain(network));
+    for check in &mut checks {
+        check.detail = crate::output::with_options(&check.detail);
+    }
     let failed = checks.iter().filter(|check| check.result == CheckResult::Failed).count();
     let reply = Reply::view(ListView(checks), args.output.format);
     if failed == 0 {

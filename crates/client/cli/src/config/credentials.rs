@@ -58,12 +58,18 @@ impl Credentials {
         change: impl FnOnce(Option<Credential>) -> Option<Credential>,
     ) -> Result<(), CliError> {
         let (_lock, mut all) = (lock_folder_of(path)?, Self::load(path)?);
-        let key = all.key(&origin);
-        all.origins.remove(&key);
-        if let Some(credential) = change(all.contexts.remove(&key)) {
-            all.origins.extend(origin.file.to_str().is_some().then(|| (key.clone(), origin)));
-            all.contexts.insert(key, credential);
+        let mut key = all.key(&origin);
+        let old = all.contexts.get(&key);
+        let (new, is_shared) = (change(old.cloned()), all.origins.get(&key).is_some_and(|other| other.file != origin.file));
+        if is_shared && new.as_ref().zip(old).is_some_and(|(new, old)| new.username != old.username) {
+            key = origin.own_key();
         }
+        // An origin stays after a logout, so that its file does not fall back to the token of another user.
+        if origin.file.to_str().is_some() && !(is_shared && key == origin.context) {
+            all.origins.insert(key.clone(), origin);
+        }
+        all.contexts.remove(&key);
+        all.contexts.extend(new.map(|credential| (key, credential)));
         let text = toml::to_string(&all).map_err(|error| CliError::Format("TOML", error.to_string()))?;
         rewrite(path, &text, Some(0o600))
     }
@@ -73,11 +79,17 @@ impl Credentials {
         self.contexts.get(&self.key(origin))
     }
 
-    /// The name of the context, unless another file already uses it for other hosts.
-    fn key(&self, Origin { context, file, urls }: &Origin) -> String {
-        let own = format!("{context} in {}", file.display());
-        let is_foreign = |other: &Origin| other.file != *file && !other.urls.iter().any(|url| urls.contains(url));
-        if self.contexts.contains_key(&own) || self.origins.get(context).is_some_and(is_foreign) { own } else { context.clone() }
+    /// The name of the context, unless another file uses it for other hosts or another user.
+    fn key(&self, origin: &Origin) -> String {
+        let is_foreign = |other: &Origin| other.file != origin.file && !other.urls.iter().any(|url| origin.urls.contains(url));
+        let is_own = self.origins.contains_key(&origin.own_key()) || self.origins.get(&origin.context).is_some_and(is_foreign);
+        if is_own { origin.own_key() } else { origin.context.clone() }
+    }
+}
+
+impl Origin {
+    fn own_key(&self) -> String {
+        format!("{} in {}", self.context, self.file.display())
     }
 }
 
@@ -97,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_context_of_another_file_and_cluster_neither_gets_nor_replaces_a_token() {
+    fn files_share_a_token_only_for_the_same_cluster_and_user() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("credentials.toml");
         let token = |file, host| Credentials::load(&path).unwrap().get(&origin("c", file, host)).map(|one| one.token.clone());
@@ -109,6 +121,12 @@ mod tests {
         let found =
             [("one", "h1"), ("one", "moved"), ("copy", "h1"), ("two", "h2")].map(|(file, host)| token(file, host).unwrap());
         assert_eq!(found, ["first", "first", "first", "second"]);
+
+        let viewer = Credential { token: "third".into(), username: "viewer".into(), control_nodes: None };
+        Credentials::change(&path, origin("c", "copy", "h1"), |_| Some(viewer)).unwrap();
+        assert_eq!([token("one", "h1").unwrap(), token("copy", "h1").unwrap()], ["first", "third"]);
+        Credentials::change(&path, origin("c", "copy", "h1"), |_| None).unwrap();
+        assert_eq!([token("one", "h1"), token("copy", "h1")], [Some("first".to_owned()), None]);
     }
 
     #[test]
