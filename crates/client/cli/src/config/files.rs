@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
 use std::path::Path;
 
 use ring_support::files::NewFile;
@@ -35,10 +35,11 @@ pub(crate) fn rewrite(path: &Path, text: &str, mode: Option<u32>) -> Result<(), 
             new.with_mode(mode.unwrap_or(old.mode()))?.commit()
         };
         match old.is_file().then(replace).transpose().map_err(|error| (error.kind(), error)) {
-            // Devices, mounted files, and those of other users or in their folders, can only be overwritten.
-            Ok(None) | Err((ErrorKind::ResourceBusy | ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem, _)) => {
-                mode.filter(|_| old.is_file()).map_or(Ok(()), |mode| file.set_permissions(fs::Permissions::from_mode(mode)))?;
-                fs::write(path, text)
+            Ok(None) => fs::write(path, text),
+            // Mounted files, and those of other users or in their folders, can only be overwritten.
+            Err((ErrorKind::ResourceBusy | ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem, _)) => {
+                mode.map_or(Ok(()), |mode| file.set_permissions(fs::Permissions::from_mode(mode)))?;
+                overwrite(path, text)
             }
             result => result.map(drop).map_err(|(_, error)| error),
         }
@@ -46,11 +47,30 @@ pub(crate) fn rewrite(path: &Path, text: &str, mode: Option<u32>) -> Result<(), 
     write().map_err(|source| CliError::Write { path: path.to_owned(), source })
 }
 
+/// Claims the space with empty lines first, so that a full disk leaves the old content valid.
+fn overwrite(path: &Path, text: &str) -> io::Result<()> {
+    let file = File::options().write(true).open(path)?;
+    let (old, new) = (file.metadata()?.len(), text.len() as u64);
+    file.write_all_at(&vec![b'\n'; new.saturating_sub(old) as usize], old)?;
+    file.write_all_at(text.as_bytes(), 0)?;
+    file.set_len(new)?;
+    file.sync_all()
+}
+
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::symlink;
 
     use super::*;
+
+    #[test]
+    fn an_overwritten_file_has_exactly_the_new_content() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for text in ["first", "a longer text", "short"] {
+            overwrite(file.path(), text).unwrap();
+            assert_eq!(fs::read_to_string(file.path()).unwrap(), text);
+        }
+    }
 
     #[test]
     fn a_rewrite_keeps_link_and_mode_and_never_changes_what_a_reader_has_opened() {
