@@ -2,6 +2,7 @@
 
 pub mod files;
 pub mod http1;
+pub mod locks;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

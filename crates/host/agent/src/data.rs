@@ -4,7 +4,6 @@ pub(crate) mod blobs;
 pub(crate) mod file;
 pub(crate) mod folders;
 pub(crate) mod freezer;
-pub(crate) mod locks;
 mod mount_points;
 mod new_folders;
 pub(crate) mod storage;

@@ -12,7 +12,7 @@ use bollard::query_parameters::{ListContainersOptions, LogsOptions};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use ring_runtime::{FoundInstance, RuntimeError, RuntimeErrorKind, now};
-use ring_runtime_host::locks::Locks;
+use ring_support::locks::Locks;
 use ring_types::{InstanceId, Timestamp};
 use tokio::time::{Instant, sleep};
 

@@ -1,9 +1,8 @@
-//! Shared parts of drivers that run instances as host processes: records, logs, processes, locks, hints, secret files and storage.
+//! Shared parts of drivers that run instances as host processes: records, logs, processes, hints, secret files and storage.
 
 pub mod dir_watch;
 pub mod hints;
 pub mod load;
-pub mod locks;
 pub mod logs;
 pub mod memory;
 pub mod proc;

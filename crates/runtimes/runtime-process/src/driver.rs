@@ -15,10 +15,10 @@ use ring_runtime::{
     remove_all,
 };
 use ring_runtime_host::hints::Hints;
-use ring_runtime_host::locks::Locks;
 use ring_runtime_host::logs;
 use ring_runtime_host::storage::Storage;
 use ring_support::files::missing_ok;
+use ring_support::locks::Locks;
 use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span};
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -65,7 +65,7 @@ pub(crate) struct Shared {
     pub(crate) cgroups: Cgroups,
     pub(crate) ended: CancellationToken,
     pub(crate) secret_files: SecretFiles,
-    locks: Locks,
+    locks: Locks<InstanceId>,
     pub(crate) watched: Mutex<BTreeSet<InstanceId>>,
     changes: watch::Sender<u64>,
     hints: Hints,

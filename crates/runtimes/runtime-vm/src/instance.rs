@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use ring_runtime::{AnonymousVolumes, FoundInstance, Observed, RuntimeError, RuntimeErrorKind, remove_all};
-use ring_runtime_host::locks::Locks;
 use ring_runtime_host::storage::{Storage, anonymous_mounts};
 use ring_support::files::missing_ok;
+use ring_support::locks::Locks;
 use ring_types::{InstanceId, RuntimeKind};
 
 use crate::config::VmConfig;
@@ -28,7 +28,7 @@ pub(crate) struct Instances {
     root: PathBuf,
     sockets: PathBuf,
     pub(crate) secret_files: SecretFiles,
-    locks: Locks,
+    locks: Locks<InstanceId>,
 }
 
 impl Instances {

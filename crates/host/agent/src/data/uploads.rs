@@ -15,9 +15,8 @@ pub(crate) mod volume;
 use std::path::{Path, PathBuf};
 
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
+use ring_support::locks::RwLocks;
 use ring_types::{MountSpec, Specification, StartFailure, Upload};
-
-use crate::data::locks::Locks;
 
 /// The uploads on this host.
 pub(crate) struct Uploads {
@@ -26,14 +25,14 @@ pub(crate) struct Uploads {
     /// Has a symbolic link to each hard link beside a volume, so that the cleaner finds them.
     links: PathBuf,
     /// By the folder of an upload or a volume.
-    locks: Locks<PathBuf>,
+    locks: RwLocks<PathBuf>,
 }
 
 impl Uploads {
     pub(crate) fn new(data_dir: &Path) -> Self {
         // Engines accept only absolute paths.
         let dir = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned());
-        Self { unpacked: dir.join("uploads"), links: dir.join("upload-links"), locks: Locks::default() }
+        Self { unpacked: dir.join("uploads"), links: dir.join("upload-links"), locks: RwLocks::default() }
     }
 
     /// Replaces the advice to create the path of a bind mount, because the manifest has no such mount.

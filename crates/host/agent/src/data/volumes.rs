@@ -19,10 +19,9 @@ use std::sync::Arc;
 use ring_proto::agent::v1::VolumeData;
 use ring_restic::KnownFolders;
 use ring_runtime::StoredVolume;
+use ring_support::locks::RwLocks;
 use ring_types::Name;
 use tokio::sync::{OwnedRwLockWriteGuard, Semaphore};
-
-use crate::data::locks::Locks;
 
 /// A thread on a hanging disk outlives its session, so the limit of a session is not enough.
 const MAX_THREADS: usize = 64;
@@ -34,9 +33,9 @@ type Result<T, E = Box<dyn std::error::Error + Send + Sync>> = std::result::Resu
 /// The work on volumes in all sessions.
 pub(crate) struct Volumes {
     /// Streams share the lock of a storage, and a deletion needs it alone.
-    storage: Locks<PathBuf>,
-    repositories: Locks<String>,
-    marks: Locks<PathBuf>,
+    storage: RwLocks<PathBuf>,
+    repositories: RwLocks<String>,
+    marks: RwLocks<PathBuf>,
     threads: Arc<Semaphore>,
     sizes: size_cache::Sizes,
     target_folders: KnownFolders,
@@ -45,9 +44,9 @@ pub(crate) struct Volumes {
 impl Volumes {
     pub(crate) fn new(data_dir: &Path) -> Self {
         Self {
-            storage: Locks::default(),
-            repositories: Locks::default(),
-            marks: Locks::default(),
+            storage: RwLocks::default(),
+            repositories: RwLocks::default(),
+            marks: RwLocks::default(),
             threads: Arc::new(Semaphore::new(MAX_THREADS)),
             sizes: size_cache::Sizes::default(),
             target_folders: KnownFolders::in_data_dir(data_dir),

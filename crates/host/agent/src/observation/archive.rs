@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use ring_proto::agent::v1::{LogSelection, LogsDeleted, Namespaces};
 use ring_runtime::{Runtime, now};
+use ring_support::locks::RwLocks;
 use ring_types::{InstanceId, Timestamp};
 use tokio::sync::{Mutex, Notify, Semaphore, watch};
 use tokio::time::timeout;
@@ -31,7 +32,6 @@ pub(crate) use self::store::{Entry, Limits};
 use self::store::{Store, is_in_deleted_namespace};
 use crate::blocking::blocking;
 use crate::data::file::SavedValue;
-use crate::data::locks::Locks;
 use crate::short_id::short_id;
 
 /// Number of instances whose output is copied at the same time.
@@ -65,7 +65,7 @@ pub(crate) struct Archive {
     namespaces_changed: Notify,
     copies: Semaphore,
     /// The instances whose output a client reads from the runtime.
-    readers: Locks<InstanceId>,
+    readers: RwLocks<InstanceId>,
     /// Ended jobs leave their runtime one at a time, so that they delay no start and no other removal.
     pub(crate) clearing: Mutex<()>,
 }
@@ -83,7 +83,7 @@ impl Archive {
             namespaces: watch::Sender::default(),
             namespaces_changed: Notify::new(),
             copies: Semaphore::new(MAX_COPIES),
-            readers: Locks::default(),
+            readers: RwLocks::default(),
             clearing: Mutex::new(()),
         }
     }

@@ -7,15 +7,15 @@
 //! <dir>/making/                      incomplete files; emptied when an agent starts
 //! ```
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, SystemTime};
 
 use ring_support::files::{NewFile, sync_dir};
+use ring_support::locks::Locks;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
@@ -27,12 +27,10 @@ use crate::image::rootfs::RootImage;
 const DISK: &str = "root.ext4";
 const CONFIG: &str = "image.json";
 
-type ImageLocks = Mutex<HashMap<String, Weak<tokio::sync::Mutex<()>>>>;
-
 pub(super) struct Cache {
     dir: PathBuf,
     ready: tokio::sync::OnceCell<()>,
-    locks: ImageLocks,
+    locks: Locks<String>,
 }
 
 /// The last known image of a name.
@@ -48,7 +46,7 @@ pub(super) struct NameRecord {
 
 impl Cache {
     pub(super) fn new(dir: PathBuf) -> Self {
-        Self { dir, ready: tokio::sync::OnceCell::new(), locks: Mutex::default() }
+        Self { dir, ready: tokio::sync::OnceCell::new(), locks: Locks::default() }
     }
 
     /// Creates missing directories, and deletes incomplete files of an earlier agent. Runs only once.
@@ -121,17 +119,7 @@ impl Cache {
 
     /// Locks an image, so that only one task creates its file system.
     pub(super) async fn lock_image(&self, image: &str) -> OwnedMutexGuard<()> {
-        let lock = {
-            let mut building = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
-            building.retain(|_, lock| lock.strong_count() > 0);
-            let known = building.get(image).and_then(Weak::upgrade);
-            known.unwrap_or_else(|| {
-                let lock = Arc::default();
-                building.insert(image.to_owned(), Arc::downgrade(&lock));
-                lock
-            })
-        };
-        lock.lock_owned().await
+        self.locks.get(image.to_owned()).lock_owned().await
     }
 
     /// Creates a temporary directory. It is deleted with the returned value, or by the next agent.
