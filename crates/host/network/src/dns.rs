@@ -5,7 +5,6 @@ mod forward;
 pub(crate) mod frame;
 mod given;
 mod host;
-mod quota;
 mod search;
 #[cfg(test)]
 mod tests;
@@ -17,6 +16,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ring_support::quota::Quota;
 use ring_types::network::NetworkView;
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 use tokio::sync::watch;
@@ -28,7 +28,6 @@ use answer::Decision;
 use forward::Forwarder;
 pub(crate) use given::GivenAddresses;
 pub(crate) use host::{host_resolver, upstream_servers};
-use quota::Quota;
 use zone::Zone;
 
 pub(crate) const PORT: u16 = 53;
@@ -110,7 +109,7 @@ fn bind_tcp(address: SocketAddr) -> io::Result<TcpListener> {
 struct Handler {
     zone: watch::Receiver<Zone>,
     forwarder: Forwarder,
-    forwards: Quota,
+    forwards: Quota<IpAddr>,
 }
 
 impl Handler {
@@ -137,7 +136,7 @@ async fn serve_udp(socket: Arc<UdpSocket>, handler: &Arc<Handler>) {
             None => continue,
             Some(Decision::Reply(reply)) => reply,
             Some(Decision::Forward { failure }) => {
-                if let Some(permit) = handler.forwards.acquire(source.ip()) {
+                if let Ok(permit) = handler.forwards.acquire(source.ip()) {
                     let (socket, handler, query) = (socket.clone(), handler.clone(), buffer[..length].to_vec());
                     tasks.spawn(async move {
                         let reply = handler.forwarder.forward(&query, Transport::Udp).await.unwrap_or(failure);
@@ -163,7 +162,7 @@ async fn serve_tcp(listener: TcpListener, handler: &Arc<Handler>) {
         };
         while tasks.try_join_next().is_some() {}
         if handler.serves(source.ip())
-            && let Some(permit) = connections.acquire(source.ip())
+            && let Ok(permit) = connections.acquire(source.ip())
         {
             let handler = handler.clone();
             tasks.spawn(async move {
@@ -182,8 +181,8 @@ async fn serve_connection(mut stream: TcpStream, source: IpAddr, handler: &Handl
             None => return Ok(()),
             Some(Decision::Reply(reply)) => reply,
             Some(Decision::Forward { failure }) => match handler.forwards.acquire(source) {
-                Some(_permit) => handler.forwarder.forward(&query, Transport::Tcp).await.unwrap_or(failure),
-                None => failure,
+                Ok(_permit) => handler.forwarder.forward(&query, Transport::Tcp).await.unwrap_or(failure),
+                Err(_) => failure,
             },
         };
         timeout(IDLE_TIMEOUT, frame::write(&mut stream, &reply)).await??;

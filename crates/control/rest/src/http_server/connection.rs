@@ -19,11 +19,10 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
-use super::ConnectionLimits;
-use super::connection_limiter::ConnectionPermit;
 use super::stream::{ClientStream, Transport, WRITE_TIMEOUT};
 use super::tls::ApiTls;
 use super::unread_body::Unread;
+use super::{ConnectionLimits, ConnectionPermit};
 use crate::error::https_required;
 use crate::rejection_metrics::{Limit, RejectionMetrics};
 use crate::router::Api;

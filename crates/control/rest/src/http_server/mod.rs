@@ -5,7 +5,6 @@
 
 mod api_listener;
 mod connection;
-mod connection_limiter;
 mod limits;
 mod rejection;
 mod runtime;
@@ -17,6 +16,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ring_support::quota::{Permit, Quota, Reached};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -30,9 +30,10 @@ use crate::rejection_metrics::{Limit, RejectionMetrics};
 use crate::router::Api;
 pub use api_listener::{ApiListener, ApiNotice, ApiSettings, ApiTlsMode};
 use connection::ConnectionHandler;
-use connection_limiter::ConnectionLimiter;
 pub use limits::ConnectionLimits;
 use runtime::ApiRuntime;
+
+type ConnectionPermit = Permit<ClientSubnet>;
 
 /// Pause after an error of `accept`, such as too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -45,7 +46,7 @@ const MAX_REJECTIONS: usize = 64;
 pub struct HttpServer {
     listener: TcpListener,
     connections: Arc<ConnectionHandler>,
-    limiter: ConnectionLimiter,
+    limiter: Quota<ClientSubnet>,
     runtime: ApiRuntime,
     handshake_limiter: Option<RateLimiter<ClientSubnet>>,
     rejection_log: RejectionLog,
@@ -76,6 +77,7 @@ impl HttpServer {
         let (tls, refusals) = (api_listener.tls(), app.rejections().clone());
         let dashboard = Dashboard::new(&settings.dashboard, role, api_listener.local_address(), tls.is_some());
         let rate = Rate { per_second: limits.handshakes_per_second, burst: limits.handshakes_per_second.saturating_mul(2) };
+        let open = limits.capped_by_open_files();
         Self {
             listener,
             handshake_limiter: tls.is_some().then(|| RateLimiter::new(rate)),
@@ -84,7 +86,7 @@ impl HttpServer {
             rejection_permits: tls.is_none().then(|| Arc::new(Semaphore::new(MAX_REJECTIONS))),
             connections: Arc::new(ConnectionHandler::new(Api::new(app, dashboard), tls, limits, refusals.clone())),
             refusals,
-            limiter: ConnectionLimiter::new(limits.capped_by_open_files()),
+            limiter: Quota::new(open.connections, open.connections_per_address),
             runtime: ApiRuntime::default(),
             rejection_log: RejectionLog::default(),
         }
@@ -139,7 +141,10 @@ impl HttpServer {
                 });
             }
             Err(full) => {
-                let why = full.reason();
+                let why = match full {
+                    Reached::Client => "the client address has reached the connection limit",
+                    Reached::Total => "the control node has reached its connection limit",
+                };
                 self.refusals.count(Limit::Connections);
                 self.rejection_log.count(address, why);
                 let place = self.rejection_permits.as_ref().and_then(|places| places.clone().try_acquire_owned().ok());

@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep};
 use tokio_rustls::server::TlsStream;
 
-use super::connection_limiter::ConnectionPermit;
+use super::ConnectionPermit;
 
 /// Longest time without progress while data waits for the client.
 pub(super) const WRITE_TIMEOUT: Duration = Duration::from_mins(1);
@@ -111,8 +111,6 @@ mod tests {
     use tokio::io::AsyncWriteExt;
     use tokio::net::TcpListener;
 
-    use super::super::ConnectionLimits;
-    use super::super::connection_limiter::ConnectionLimiter;
     use super::*;
     use crate::client_subnet::ClientSubnet;
 
@@ -121,7 +119,7 @@ mod tests {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (server, from) = listener.accept().await.unwrap();
-        let permit = ConnectionLimiter::new(ConnectionLimits::default()).acquire(ClientSubnet::from_ip(from.ip())).unwrap();
+        let permit = ring_support::quota::Quota::new(1, 1).acquire(ClientSubnet::from_ip(from.ip())).unwrap();
         let mut stream = ClientStream::new(Transport::Plain(server), permit, Duration::from_millis(100));
         let block = vec![0; 1 << 20];
         let error = async {

@@ -260,18 +260,6 @@ fn garbage_gets_a_valid_reply_or_none() {
 }
 
 #[test]
-fn one_client_cannot_take_all_permits() {
-    let quota = Quota::new(2, 1);
-    let acquire = |client: &str| quota.acquire(client.parse().unwrap());
-    let first = acquire(PROD).unwrap();
-    assert!(acquire(PROD).is_none());
-    let _second = acquire(TEST).unwrap();
-    assert!(acquire(HOST).is_none());
-    drop(first);
-    assert!(acquire(PROD).is_some());
-}
-
-#[test]
 fn invalid_lines_of_the_host_are_skipped() {
     let file = NamedTempFile::new().unwrap();
     std::fs::write(&file, "nonsense\nnameserver x\nnameserver 192.0.2.1\nsearch a.example. .\n").unwrap();
