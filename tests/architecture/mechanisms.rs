@@ -8,6 +8,7 @@ const MECHANISMS: &[(&str, &str, &[&str])] = &[
     (" * 2).min(", "ring_types::Backoff", &[]),
     ("Client::builder()", "ring_api::client::http_client", &["api/src/client/http.rs", "runtime-vm/src/image/token.rs"]),
     ("http1::handshake(", "ring_support::http1::send", &[]),
+    (r#"r"'\''""#, "ring_types::shell_quote", &["types/src/values/shell.rs"]),
     ("cause.source()", "ring_types::causes", &[]),
     ("error.source()", "ring_types::causes", &["types/src/values/error_text.rs"]),
 ];

@@ -66,7 +66,7 @@ pub(crate) fn first_names<'a>(mut names: impl Iterator<Item = &'a str>) -> Strin
 /// Quotes a text for a shell, if it needs that.
 pub(crate) fn shell_word(text: &str) -> String {
     let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.,:/".contains(&byte));
-    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
+    if is_plain && !text.is_empty() { text.to_owned() } else { ring_types::shell_quote(text) }
 }
 
 #[cfg(test)]

@@ -64,4 +64,5 @@ pub use values::name::{Name, NameError, invisible};
 #[doc(hidden)]
 pub use values::plural::counted;
 pub use values::quantity::{Cpu, Memory, QuantityError};
+pub use values::shell::shell_quote;
 pub use values::time::{Span, SpanError, Timestamp};

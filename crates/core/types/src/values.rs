@@ -7,4 +7,5 @@ pub(crate) mod id;
 pub(crate) mod name;
 pub(crate) mod plural;
 pub(crate) mod quantity;
+pub(crate) mod shell;
 pub(crate) mod time;

@@ -112,5 +112,5 @@ impl From<CheckSpec> for HealthCheck {
 
 fn quote(word: &str) -> String {
     let is_plain = !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:".contains(c));
-    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+    if is_plain { word.to_owned() } else { crate::shell_quote(word) }
 }

@@ -152,5 +152,5 @@ pub(crate) async fn run(client: &Client, command: BackupCommand) -> Result<Reply
 }
 
 fn export_line(variable: &str, value: &str) -> String {
-    format!("export {variable}='{}'", value.replace('\'', r"'\''"))
+    format!("export {variable}={}", ring_types::shell_quote(value))
 }

@@ -6,10 +6,11 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
+use ring_types::shell_quote;
 use tokio::process::Child;
 
 use super::facts::{Facts, Flag, Identity};
-use super::ssh::{Access, Ssh, quote};
+use super::ssh::{Access, Ssh};
 use crate::error::CliError;
 use crate::output::print_note;
 use crate::rows::printable;
@@ -49,10 +50,10 @@ impl Job {
     /// A unit runs the job, so it survives the end of the connection. systemd would replace `$` and `%` in arguments, so they are in
     /// a file.
     fn script(&self, command: &str) -> String {
-        let words: Vec<_> = self.words.iter().map(|word| quote(word)).collect();
+        let words: Vec<_> = self.words.iter().map(|word| shell_quote(word)).collect();
         let job = format!("{command} {} >output 2>&1; echo $? >status; rm -f ./*-file", words.join(" "));
         let files = self.files.iter().map(|(name, text)| (*name, text)).chain([("job", &job)]);
-        let writes: Vec<_> = files.map(|(name, text)| format!("printf '%s\\n' {} >{name}", quote(text))).collect();
+        let writes: Vec<_> = files.map(|(name, text)| format!("printf '%s\\n' {} >{name}", shell_quote(text))).collect();
         format!(
             "rm -rf {JOB_DIR}; mkdir -m 700 {JOB_DIR}; cd {JOB_DIR}\n{}\n\
              systemd-run --quiet --collect --unit=ring-install --service-type=oneshot -p WorkingDirectory={JOB_DIR} /bin/sh job\n\
@@ -82,7 +83,7 @@ impl Run {
     }
 
     pub(super) async fn lock(&self, ssh: Ssh) -> Result<Host, CliError> {
-        let script = format!("owner={} staged={STAGED_DIR}\n{}", quote(&self.owner), include_str!("lock.sh"));
+        let script = format!("owner={} staged={STAGED_DIR}\n{}", shell_quote(&self.owner), include_str!("lock.sh"));
         let (lock, mut pipe, answer) = ssh.start("cannot lock the host", &script).await?;
         match answer.strip_prefix("busy ") {
             Some(owner) if owner == self.owner => {
@@ -134,7 +135,7 @@ impl Host {
 
     /// A path in the data directory, as a word of a script.
     pub(super) fn data_path(&self, name: &str) -> String {
-        quote(&format!("{}/{name}", self.facts.data_dir))
+        shell_quote(&format!("{}/{name}", self.facts.data_dir))
     }
 
     /// Fails if the connection was interrupted, because another run may have started since.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use ring_api::client::Client;
 use ring_api::model::{Deployment, DrainRequest, MemberRole, Node, NodeData, NodePatch};
-use ring_types::{ClusterId, Kind, NodeStatus, REPLACED_VOLUME_MARK, Span};
+use ring_types::{ClusterId, Kind, NodeStatus, REPLACED_VOLUME_MARK, Span, shell_quote};
 use tokio::time::{Instant, sleep};
 
 use super::downtime::{Reason, fits, interrupted, running_jobs};
@@ -15,7 +15,7 @@ use super::health::{Baseline, deployments};
 use super::plan::{Plan, PlanArgs};
 use super::records::Records;
 use super::remote::{Host, Run};
-use super::ssh::{Access, SshArgs, quote};
+use super::ssh::{Access, SshArgs};
 use crate::commands::drain::empty_start_commands;
 use crate::commands::drain_volumes::move_all;
 use crate::commands::login::change_hosts;
@@ -130,7 +130,7 @@ async fn local_backups(client: &Client, host: &Host) -> Result<Vec<String>, CliE
     let mut warnings = Vec::new();
     for target in client.backup_targets().await.unwrap_or_default() {
         let Some(path) = Some(&target.location).filter(|text| text.starts_with('/')) else { continue };
-        let script = format!("cd {} 2>/dev/null || exit 0; [ -z \"$(ls)\" ] || findmnt -n -o FSTYPE -T .", quote(path));
+        let script = format!("cd {} 2>/dev/null || exit 0; [ -z \"$(ls)\" ] || findmnt -n -o FSTYPE -T .", shell_quote(path));
         let found = host.ssh.run("cannot look for backups", &script).await?;
         if !found.is_empty() && !SHARED_FILE_SYSTEMS.iter().any(|kind| found.contains(kind)) {
             let (name, destination) = (&target.name, host.destination());

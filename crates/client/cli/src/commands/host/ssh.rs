@@ -106,11 +106,6 @@ fn for_ssh(destination: &str) -> String {
     format!("{scheme}{destination}")
 }
 
-/// One word of a script.
-pub(super) fn quote(text: &str) -> String {
-    format!("'{}'", text.replace('\'', r"'\''"))
-}
-
 /// One shared connection. It ends with this process, because its remote command then reads the end of its input.
 pub(super) struct Ssh {
     pub(super) destination: String,
@@ -265,13 +260,16 @@ impl Ssh {
 
 #[cfg(test)]
 mod tests {
+    use ring_types::shell_quote;
+
     use super::*;
 
     #[test]
     fn quoted_text_reaches_a_program_unchanged_also_through_two_shells() {
         for text in ["", "a b", "it's", "$(id) `id` ${HOME} %h \\ \"", "-n", "line\nbreak", "'; echo x; '", "é*"] {
-            let inner = format!("printf %s {}", quote(text));
-            let output = std::process::Command::new("sh").args(["-c", &format!("sh -c {}", quote(&inner))]).output().unwrap();
+            let inner = format!("printf %s {}", shell_quote(text));
+            let output =
+                std::process::Command::new("sh").args(["-c", &format!("sh -c {}", shell_quote(&inner))]).output().unwrap();
             assert_eq!(String::from_utf8(output.stdout).unwrap(), text);
         }
     }

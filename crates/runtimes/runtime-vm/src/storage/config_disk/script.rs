@@ -150,5 +150,5 @@ fn quote(word: &str) -> io::Result<String> {
     if word.contains('\0') {
         return Err(io::Error::other("a path contains a zero byte"));
     }
-    Ok(format!("'{}'", word.replace('\'', r"'\''")))
+    Ok(ring_types::shell_quote(word))
 }

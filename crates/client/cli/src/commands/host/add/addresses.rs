@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use ring_api::{API_PORT, CLUSTER_PORT};
+use ring_types::shell_quote;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpStream, lookup_host};
 
 use super::super::facts::Lines;
 use super::super::fleet::Fleet;
 use super::super::remote::{Host, STAGED, UNCHANGED, all_or_none, for_each};
-use super::super::ssh::quote;
 use super::request::Newcomer;
 use crate::error::CliError;
 
@@ -45,7 +45,7 @@ pub(super) async fn choose(all: &mut [Newcomer<'_>], fleet: Option<&Fleet>, subn
         .map(|one| one.address.clone())
         .collect();
     let own = listeners.iter().flat_map(|one| one.candidates.iter().map(|address| one.target(*address)));
-    let targets: Vec<_> = own.chain(members.iter().cloned()).map(|target| quote(&target)).collect();
+    let targets: Vec<_> = own.chain(members.iter().cloned()).map(|target| shell_quote(&target)).collect();
     let script = format!("{STAGED} __reach {}", targets.join(" "));
     let reached =
         for_each(all.iter(), async |new| new.host.ssh.run("cannot test the connections", &script).await.map(Lines)).await;

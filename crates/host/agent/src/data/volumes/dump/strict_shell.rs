@@ -66,11 +66,11 @@ pub(super) fn wrap(mut command: Vec<String>) -> Vec<String> {
 
 /// `pg_dump | gzip` otherwise has the exit code of `gzip`. The `sh` of Debian 12 and Ubuntu lacks the option, but they have bash.
 fn with_pipefail(script: &str) -> String {
-    let quoted = script.replace('\'', r"'\''");
+    let quoted = ring_types::shell_quote(script);
     // `$-` passes on the options of the shell, and `xpg_echo` keeps the escapes of its `echo`.
     format!(
         "if (set -o pipefail) 2>/dev/null; then set -o pipefail; elif command -v bash >/dev/null; then \
-         exec bash --posix -O xpg_echo -o pipefail \"-c$-\" '{quoted}' \"$0\" \"$@\"; fi; {script}"
+         exec bash --posix -O xpg_echo -o pipefail \"-c$-\" {quoted} \"$0\" \"$@\"; fi; {script}"
     )
 }
 
