@@ -9,6 +9,11 @@ const MECHANISMS: &[(&str, &str, &[&str])] = &[
     ("Client::builder()", "ring_api::client::http_client", &["api/src/client/http.rs", "runtime-vm/src/image/token.rs"]),
     ("http1::handshake(", "ring_support::http1::send", &[]),
     (r#"r"'\''""#, "ring_types::shell_quote", &["types/src/values/shell.rs"]),
+    (
+        ".lock().unwrap_or_else(",
+        "ring_support::lock",
+        &["support/src/lib.rs", "init/as_container.rs", "init/guest.rs", "init/reaper.rs"],
+    ),
     ("cause.source()", "ring_types::causes", &[]),
     ("error.source()", "ring_types::causes", &["types/src/values/error_text.rs"]),
 ];

@@ -1,7 +1,7 @@
 //! The last heartbeats of all nodes, in the memory of the leader. Heartbeats are too frequent for the Raft log.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 
 use ring_planner::Heartbeat;
@@ -57,7 +57,7 @@ impl Heartbeats {
     }
 
     pub(crate) fn traffic(&self) -> MutexGuard<'_, Traffic> {
-        self.traffic.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.traffic)
     }
 
     /// The last heartbeats in the cluster time. A later registration counts as a heartbeat, and deleted nodes are removed.

@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use ring_types::NodeId;
@@ -34,7 +34,7 @@ impl ForeignReports {
     /// Counts reports of a node. Returns the number to log, at most once a minute for each node.
     pub(super) fn count(&self, node: NodeId, reports: u64, now: Instant) -> Option<u64> {
         self.total.fetch_add(reports, Ordering::Relaxed);
-        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = ring_support::lock(&self.logged);
         // A node without new reports is removed after its reports are logged.
         logged.retain(|_, last| last.unlogged > 0 || now - last.logged_at < LOG_INTERVAL);
         match logged.entry(node) {

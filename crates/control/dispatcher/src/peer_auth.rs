@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use ring_store::Store;
@@ -60,7 +60,7 @@ impl PeerAuthorizer {
     }
 
     fn should_log(&self, address: IpAddr, message: &str) -> bool {
-        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = ring_support::lock(&self.logged);
         if logged.len() >= MAX_LOGGED {
             logged.clear();
         }

@@ -1,7 +1,7 @@
 //! The requests of one session that wait for their answers.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use ring_proto::agent::v1::{Answer, StreamEnd};
 use tokio::sync::{Semaphore, oneshot};
@@ -23,7 +23,7 @@ impl Default for PendingRequests {
 
 impl PendingRequests {
     pub(super) fn callers(&self) -> MutexGuard<'_, HashMap<u64, oneshot::Sender<Answer>>> {
-        self.callers.lock().unwrap_or_else(PoisonError::into_inner)
+        ring_support::lock(&self.callers)
     }
 
     /// Delivers an answer of the agent. An answer without a waiting caller is dropped.

@@ -1,6 +1,6 @@
 //! Extractors for request bodies and path ids, and the JSON reply.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use axum::body::Bytes;
 use axum::extract::{FromRequest, FromRequestParts, Path, Request};
@@ -21,11 +21,11 @@ pub(super) struct BufferedBody(Arc<Mutex<Bytes>>);
 impl BufferedBody {
     /// Takes the body. Empty if no handler has read it.
     pub(super) fn take(&self) -> Bytes {
-        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *ring_support::lock(&self.0))
     }
 
     fn put(&self, bytes: &Bytes) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = bytes.clone();
+        *ring_support::lock(&self.0) = bytes.clone();
     }
 }
 

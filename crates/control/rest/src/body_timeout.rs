@@ -1,6 +1,6 @@
 //! Timeouts for request bodies. A large body may take long, but a slow one is cancelled.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::body::{Body, BodyDataStream, HttpBody as _};
@@ -8,6 +8,7 @@ use axum::extract::Request;
 use bytes::Bytes;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use ring_api::errors::ErrorCode;
+use ring_support::lock;
 use tokio::time::Instant;
 
 use super::CallerLimits;
@@ -53,7 +54,7 @@ impl BodyTimeout {
     }
 
     fn spent(&self) -> Duration {
-        let reading = *self.reading.lock().unwrap_or_else(PoisonError::into_inner);
+        let reading = *lock(&self.reading);
         reading.took + reading.since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
@@ -71,12 +72,12 @@ impl BodyTimeout {
         self.set(|reading| {
             reading.took += reading.since.take().map_or(Duration::ZERO, |since| since.elapsed());
         });
-        let why = late.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let why = lock(&late).take();
         why.map_or(Ok(result), |why: &str| Err(ApiError::new(ErrorCode::RequestSlow, why)))
     }
 
     fn set(&self, change: impl FnOnce(&mut Reading)) {
-        change(&mut self.reading.lock().unwrap_or_else(PoisonError::into_inner));
+        change(&mut lock(&self.reading));
     }
 }
 
@@ -93,7 +94,7 @@ fn with_timeout(body: Body, limits: CallerLimits, late: Arc<Mutex<Option<&'stati
             match next_event(&mut data, limits.body_idle_timeout, end).await? {
                 BodyEvent::Bytes(bytes) => Some((bytes, Some(data))),
                 BodyEvent::TimedOut(why) => {
-                    *late.lock().unwrap_or_else(PoisonError::into_inner) = Some(why);
+                    *lock(&late) = Some(why);
                     Some((Err(axum::Error::new(why)), None))
                 }
             }

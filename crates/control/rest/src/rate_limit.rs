@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::hash::Hash;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 /// Highest number of stored keys. Above it, the keys with the fewest recent requests are removed.
@@ -53,7 +53,7 @@ impl<K: Eq + Hash> RateLimiter<K> {
         if self.refill.is_zero() {
             return Ok(());
         }
-        let mut buckets = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut buckets = ring_support::lock(&self.buckets);
         let full = self.refill * self.burst;
         let wait = keys.iter().filter_map(|key| {
             let level = buckets.get(key)?.empty_at.saturating_duration_since(now) + self.refill;
@@ -74,7 +74,7 @@ impl<K: Eq + Hash> RateLimiter<K> {
 
     /// Removes the last counted request of each key.
     pub(crate) fn refund(&self, keys: impl IntoIterator<Item = K>) {
-        let mut buckets = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut buckets = ring_support::lock(&self.buckets);
         for key in keys {
             if let Some(bucket) = buckets.get_mut(&key) {
                 bucket.empty_at = bucket.empty_at.checked_sub(self.refill).unwrap_or(bucket.empty_at);

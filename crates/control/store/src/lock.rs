@@ -1,7 +1,6 @@
 //! A mutex that stays usable after a panic, because the protected data is always consistent.
 
 pub(crate) use std::sync::MutexGuard;
-use std::sync::PoisonError;
 
 /// A mutex without poisoning.
 #[derive(Debug, Default)]
@@ -13,6 +12,6 @@ impl<T> Mutex<T> {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        ring_support::lock(&self.0)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ring_planner::backups::{Backups, backup_work};
@@ -144,7 +144,7 @@ impl Leader {
     fn needs_survey(&self, state: &State, node: &Node) -> bool {
         state.incarnation() != ClusterIncarnation::FIRST
             && keeps_marks(state, node)
-            && self.surveyed.lock().unwrap_or_else(PoisonError::into_inner).get(&node.id) != Some(&node.epoch)
+            && ring_support::lock(&self.surveyed).get(&node.id) != Some(&node.epoch)
     }
 
     /// Searches the hosts of a restored cluster, and writes the marks that have changed.
@@ -156,7 +156,7 @@ impl Leader {
             let (cluster, surveyed) = (self.cluster.clone(), Arc::clone(&self.surveyed));
             self.spawn(Subject::Survey(node), async move {
                 match cluster.survey(node).await {
-                    Ok(()) => drop(surveyed.lock().unwrap_or_else(PoisonError::into_inner).insert(node, epoch)),
+                    Ok(()) => drop(ring_support::lock(&surveyed).insert(node, epoch)),
                     Err(error) => retry_later(&error, SURVEY_DELAY).await,
                 }
             });

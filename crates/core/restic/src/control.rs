@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+
+use ring_support::lock;
 
 use crate::error::{Error, Result, catch_panic};
 
@@ -62,7 +64,7 @@ impl Progress {
 
     /// One line with the cause, while a call repeats a request or waits for a lock.
     pub fn waiting(&self) -> Option<String> {
-        locked(&self.notices).values().next().cloned()
+        lock(&self.notices).values().next().cloned()
     }
 
     pub(crate) fn notice(&self) -> Notice<'_> {
@@ -120,18 +122,14 @@ pub(crate) struct Notice<'a> {
 
 impl Notice<'_> {
     pub(crate) fn show(&self, line: String) {
-        locked(&self.progress.notices).insert(self.id, line.replace(char::is_control, " "));
+        lock(&self.progress.notices).insert(self.id, line.replace(char::is_control, " "));
     }
 }
 
 impl Drop for Notice<'_> {
     fn drop(&mut self) {
-        locked(&self.progress.notices).remove(&self.id);
+        lock(&self.progress.notices).remove(&self.id);
     }
-}
-
-pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 pub(crate) fn spawn<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<Receiver<Result<T>>> {

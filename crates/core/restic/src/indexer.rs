@@ -4,9 +4,9 @@ use std::mem::take;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use ring_support::lock;
 use rustic_core::repofile::{IndexFile, IndexPack};
 
-use crate::control::locked;
 use crate::error::Result;
 use crate::key::Unlocked;
 use crate::lock::Lock;
@@ -38,7 +38,7 @@ impl Indexer {
 
     /// `start` is that of the upload. So on a slow link, each pack is listed at once.
     pub(crate) fn add(&self, pack: IndexPack, start: Instant) -> Result<()> {
-        let mut unlisted = locked(&self.unlisted);
+        let mut unlisted = lock(&self.unlisted);
         unlisted.packs.push(pack);
         let since = *unlisted.since.get_or_insert(start);
         let blobs: usize = unlisted.packs.iter().map(|pack| pack.blobs.len()).sum();
@@ -50,12 +50,12 @@ impl Indexer {
 
     /// Also works after a cancellation. Running uploads list their packs when they end.
     pub(crate) fn abandon(&self) -> Result<()> {
-        locked(&self.unlisted).is_abandoned = true;
+        lock(&self.unlisted).is_abandoned = true;
         self.save()
     }
 
     pub(crate) fn save(&self) -> Result<()> {
-        let mut unlisted = locked(&self.unlisted);
+        let mut unlisted = lock(&self.unlisted);
         let (file, was_abandoned) =
             (IndexFile { packs: take(&mut unlisted.packs), ..IndexFile::default() }, unlisted.is_abandoned);
         unlisted.since = None;
@@ -66,7 +66,7 @@ impl Indexer {
         let store = if was_abandoned { self.store.aside() } else { self.store.clone() };
         // Without the lock, a prune can have deleted the packs, and an index of them would be damage.
         let Err(error) = self.lock.confirm(&store).and_then(|()| store.save(&file)) else { return Ok(()) };
-        let mut unlisted = locked(&self.unlisted);
+        let mut unlisted = lock(&self.unlisted);
         unlisted.packs.extend(file.packs);
         let has_missed_abandon = unlisted.is_abandoned && !was_abandoned;
         drop(unlisted);

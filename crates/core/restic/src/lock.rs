@@ -7,13 +7,14 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use ring_support::lock;
 use ring_types::Backoff;
 use rustic_core::Id;
 use rustic_core::jiff::{SignedDuration, Timestamp};
 use rustix::process::{Pid, test_kill_process};
 use serde::{Deserialize, Serialize};
 
-use crate::control::{Progress, locked, spawn};
+use crate::control::{Progress, spawn};
 use crate::error::{Error, Result, retry_damage};
 use crate::key::Unlocked;
 use crate::objects::hash;
@@ -133,10 +134,10 @@ impl Lock {
     /// restic never passes a lock that exists. So a success proves that no prune has begun since the lock was taken.
     pub(crate) fn confirm(&self, store: &Unlocked) -> Result<()> {
         loop {
-            let id = *locked(&self.current);
+            let id = *lock(&self.current);
             if store.objects.storage.get(&path(store, &id), None)?.is_some() {
                 return Ok(());
-            } else if id == *locked(&self.current) {
+            } else if id == *lock(&self.current) {
                 return Err(Error::new("the lock of this backup was removed from the target: start the backup again"));
             }
         }
@@ -145,7 +146,7 @@ impl Lock {
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        if let Some((stop, ended)) = locked(&self.keeper).take() {
+        if let Some((stop, ended)) = lock(&self.keeper).take() {
             drop(stop);
             self.progress.clean_up(move || ended.recv().map_err(Error::internal)?);
         }
@@ -166,18 +167,18 @@ impl Keeper {
         while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
             pause = if self.refresh().is_ok() { REFRESH } else { REFRESH / 5 };
         }
-        self.obsolete.push(*locked(&self.current));
+        self.obsolete.push(*lock(&self.current));
         self.remove_obsolete()
     }
 
     fn refresh(&mut self) -> Result<()> {
         let (storage, sealed) = (&self.store.objects.storage, self.store.seal(&LockFile::new(self.access))?);
-        let (old, new) = (*locked(&self.current), hash(&sealed));
+        let (old, new) = (*lock(&self.current), hash(&sealed));
         self.obsolete.push(new);
         storage.put(&path(&self.store, &new), sealed.into())?;
         // A removed lock stays lost, because a prune can have run in the gap.
         if storage.get(&path(&self.store, &old), None)?.is_some() {
-            *locked(&self.current) = new;
+            *lock(&self.current) = new;
             self.obsolete.pop();
             self.obsolete.push(old);
         }
@@ -210,7 +211,7 @@ fn wait_for_others(store: &Unlocked) -> Result<()> {
 
 /// Omits invalid files, such as the empty one of an interrupted upload.
 fn others(store: &Unlocked, own: Option<&Lock>) -> Result<Vec<(Id, LockFile)>> {
-    let (mut seen, mut files): (HashSet<_>, _) = (own.iter().map(|lock| *locked(&lock.current)).collect(), Vec::new());
+    let (mut seen, mut files): (HashSet<_>, _) = (own.iter().map(|one| *lock(&one.current)).collect(), Vec::new());
     loop {
         let (names, mut has_gap) = (store.objects.storage.files(&store.objects.key("locks/"))?, false);
         for id in names.iter().filter_map(|(name, _)| name.parse().ok()).filter(|id| seen.insert(*id)) {

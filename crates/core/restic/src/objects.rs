@@ -6,9 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
+use ring_support::lock;
 use rustic_core::{FileType, Id};
 
-use crate::control::{Progress, locked};
+use crate::control::Progress;
 use crate::error::{Error, Result, retry_damage};
 use crate::storage::Storage;
 
@@ -114,6 +115,6 @@ impl Objects {
     }
 
     pub(crate) fn tree_packs(&self) -> MutexGuard<'_, VecDeque<(Id, Bytes)>> {
-        locked(&self.tree_packs)
+        lock(&self.tree_packs)
     }
 }

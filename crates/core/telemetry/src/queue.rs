@@ -1,7 +1,7 @@
 //! The encoded spans, metrics or log records that wait for the collector.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use prost::Message;
 use tokio::sync::Notify;
@@ -85,7 +85,7 @@ impl Queue {
     }
 
     fn lock(&self) -> MutexGuard<'_, Content> {
-        self.content.lock().unwrap_or_else(PoisonError::into_inner)
+        ring_support::lock(&self.content)
     }
 }
 

@@ -4,8 +4,10 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
+use ring_support::lock;
+
 use crate::limits::CLIENT_SHARE;
-use crate::proxy::{Shared, lock};
+use crate::proxy::Shared;
 
 /// Counts as one open connection.
 pub(crate) struct Permit {

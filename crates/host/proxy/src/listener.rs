@@ -6,13 +6,14 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
+use ring_support::lock;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::JoinHandle;
 
 use crate::admission::Permit;
 use crate::limits::ACCEPT_PAUSE;
-use crate::proxy::{Shared, lock};
+use crate::proxy::Shared;
 use crate::worker::WorkerThread;
 
 /// The purpose of a port.

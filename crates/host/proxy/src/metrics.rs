@@ -1,7 +1,7 @@
 //! The counters of a route, and their growth in a period.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use http::StatusCode;
@@ -66,7 +66,7 @@ impl Counters {
 
     /// The growth since the last call. None without a new request or response.
     pub(crate) fn end_period(&self, route: &str) -> Option<RouteMetrics> {
-        let mut reported = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reported = ring_support::lock(&self.reported);
         let now = RouteMetrics { active: 0, ..self.read("")? };
         if now == *reported {
             return None;

@@ -5,10 +5,11 @@ use std::collections::HashMap;
 use std::io::{self, Write};
 use std::net::{IpAddr, TcpListener};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
+use ring_support::lock;
 use ring_types::InstanceId;
 use ring_types::ingress::{IngressStatus, IngressUpdate, IpNet, RoutePeriod, TrafficReport};
 
@@ -184,9 +185,4 @@ impl Drop for Proxy {
             let _ = lock(&ended).recv_timeout(LOG_STOP_WAIT);
         }
     }
-}
-
-/// Locks a mutex whose value stays valid after a panic.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -13,10 +13,11 @@ use netlink_packet_wireguard::{
     WireguardAddressFamily, WireguardAllowedIp, WireguardAllowedIpAttr as IpAttribute, WireguardAttribute as Attribute,
     WireguardCmd, WireguardMessage, WireguardPeer, WireguardPeerAttribute as PeerAttribute, WireguardPeerFlags as PeerFlags,
 };
+use ring_support::lock;
 use rustix::net::netdevice::name_to_index;
 
 use self::netlink::Netlink;
-use crate::{Device, Key, PeerConfig, PeerStats, TunnelConfig, lock, unknown_peer};
+use crate::{Device, Key, PeerConfig, PeerStats, TunnelConfig, unknown_peer};
 
 /// The list of peers is one netlink attribute, which has at most 64 KiB.
 const PEERS_PER_MESSAGE: usize = 256;

@@ -8,7 +8,7 @@ mod userspace;
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use gotatun::x25519::{PublicKey, StaticSecret};
@@ -154,10 +154,6 @@ impl Tunnel {
         let device = Arc::clone(&self.device);
         tokio::task::spawn_blocking(move || operation(&*device)).await?
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn unknown_peer() -> io::Error {

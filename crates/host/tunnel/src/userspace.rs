@@ -19,13 +19,14 @@ use std::time::Duration;
 
 use gotatun::noise::index_table::IndexTable;
 use gotatun::x25519::{PublicKey, StaticSecret};
+use ring_support::lock;
 use rustix::event::{EventfdFlags, PollFd, PollFlags, eventfd, poll};
 use tun_rs::{DeviceBuilder, SyncDevice};
 
 use self::limit::HandshakeLimit;
 use self::peer::Peer;
 use self::socket::Sockets;
-use crate::{Device, Key, PeerConfig, PeerStats, TunnelConfig, lock, unknown_peer};
+use crate::{Device, Key, PeerConfig, PeerStats, TunnelConfig, unknown_peer};
 
 /// The shortest timer of WireGuard has 5 seconds.
 const TICK: Duration = Duration::from_secs(1);

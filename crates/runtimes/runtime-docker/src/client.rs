@@ -1,13 +1,14 @@
 //! The connection to the engine: opened on first use, reopened after a failure, with a timeout for every request.
 
 use std::future::Future;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use bollard::errors::Error;
 use bollard::{API_DEFAULT_VERSION, ClientVersion, Docker};
 use hyper::Uri;
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
+use ring_support::lock;
 use tokio::time::timeout;
 
 use crate::config::{DockerConfig, Engine};
@@ -54,7 +55,7 @@ impl Client {
     }
 
     fn connected(&self) -> Option<Docker> {
-        self.connected.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.connected).clone()
     }
 
     /// Opens a new connection and negotiates the version again, because the engine may have been replaced.
@@ -75,7 +76,7 @@ impl Client {
         };
         let negotiated = timeout(REQUEST_TIMEOUT / 2, negotiate).await;
         let docker = with_version(negotiated.map_err(|_| self.timed_out())?.map_err(|error| self.unavailable(&error))?);
-        *self.connected.lock().unwrap_or_else(PoisonError::into_inner) = Some(docker.clone());
+        *lock(&self.connected) = Some(docker.clone());
         Ok(docker)
     }
 
@@ -135,7 +136,7 @@ impl Client {
     }
 
     fn forget(&self) {
-        *self.connected.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *lock(&self.connected) = None;
     }
 
     pub(crate) fn address(&self) -> String {

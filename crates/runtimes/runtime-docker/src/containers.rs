@@ -1,7 +1,7 @@
 //! Finds the containers of instances on an engine.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bollard::Docker;
@@ -12,6 +12,7 @@ use bollard::query_parameters::{ListContainersOptions, LogsOptions};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use ring_runtime::{FoundInstance, RuntimeError, RuntimeErrorKind, now};
+use ring_support::lock;
 use ring_support::locks::Locks;
 use ring_types::{InstanceId, Timestamp};
 use tokio::time::{Instant, sleep};
@@ -163,33 +164,33 @@ impl Containers {
     }
 
     pub(crate) fn remember(&self, instance: InstanceId, id: String) {
-        self.ids.lock().unwrap_or_else(PoisonError::into_inner).insert(instance, id);
+        lock(&self.ids).insert(instance, id);
     }
 
     /// Remembers a new container that was never started.
     pub(crate) fn remember_new(&self, instance: InstanceId, id: String) {
         self.remember(instance, id.clone());
-        self.unstarted.lock().unwrap_or_else(PoisonError::into_inner).insert(instance, id);
+        lock(&self.unstarted).insert(instance, id);
     }
 
     /// Takes the id of a container that this process created and has not started. The caller must start it.
     pub(crate) fn take_unstarted(&self, instance: InstanceId) -> Option<String> {
-        self.unstarted.lock().unwrap_or_else(PoisonError::into_inner).remove(&instance)
+        lock(&self.unstarted).remove(&instance)
     }
 
     /// The instance of a container, if the driver has seen it.
     pub(crate) fn instance_of(&self, container: &str) -> Option<InstanceId> {
-        let ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner);
+        let ids = lock(&self.ids);
         ids.instances.get(container).copied()
     }
 
     pub(crate) fn cached_id(&self, instance: InstanceId) -> Option<String> {
-        self.ids.lock().unwrap_or_else(PoisonError::into_inner).by_instance.get(&instance).cloned()
+        lock(&self.ids).by_instance.get(&instance).cloned()
     }
 
     pub(crate) fn forget(&self, instance: InstanceId) {
-        self.unstarted.lock().unwrap_or_else(PoisonError::into_inner).remove(&instance);
-        self.ids.lock().unwrap_or_else(PoisonError::into_inner).remove(instance);
+        lock(&self.unstarted).remove(&instance);
+        lock(&self.ids).remove(instance);
     }
 
     /// Opens the log stream of the engine.

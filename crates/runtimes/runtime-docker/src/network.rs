@@ -9,7 +9,7 @@ pub(crate) mod transition;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bollard::errors::Error;
 use bollard::models::{ContainerInspectResponse, Network, NetworkCreateRequest};
@@ -73,7 +73,7 @@ impl Networks {
     }
 
     fn uses(&self) -> MutexGuard<'_, NetworkUses> {
-        self.uses.lock().unwrap_or_else(PoisonError::into_inner)
+        ring_support::lock(&self.uses)
     }
 }
 
@@ -85,7 +85,7 @@ pub(crate) struct NetworkGuard {
 
 impl Drop for NetworkGuard {
     fn drop(&mut self) {
-        let mut uses = self.uses.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut uses = ring_support::lock(&self.uses);
         if let Some(count) = uses.needed.get_mut(&self.name) {
             *count -= 1;
             if *count == 0 {

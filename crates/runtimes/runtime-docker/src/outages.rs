@@ -1,7 +1,8 @@
 //! Records the times at which the engine was unavailable.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
+use ring_support::lock;
 use ring_types::{Span, Timestamp};
 
 /// Tolerance at both ends of an outage. After a restart, the engine uses its own start time as exit time, which is before its
@@ -52,17 +53,17 @@ pub(crate) struct SharedOutages(Mutex<Outages>);
 
 impl SharedOutages {
     pub(crate) fn snapshot(&self) -> Outages {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *lock(&self.0)
     }
 
     /// Records that the engine is unavailable. Its last answer was at `from`.
     pub(crate) fn engine_failed(&self, from: Timestamp) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).begin(from);
+        lock(&self.0).begin(from);
     }
 
     /// Records that the engine is available again.
     pub(crate) fn engine_recovered(&self, now: Timestamp) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).end(now);
+        lock(&self.0).end(now);
     }
 }
 

@@ -2,13 +2,14 @@
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bollard::Docker;
 use bollard::models::{SystemInfo, SystemInfoCgroupVersionEnum};
 use ring_runtime::RuntimeError;
+use ring_support::lock;
 use ring_types::Timestamp;
 use tokio::time::timeout;
 
@@ -91,20 +92,20 @@ impl ProbeCache {
                     info.security_options.get_or_insert_default().push(ROOTLESS.to_owned());
                 }
                 self.rootless.store(is_rootless(&info), Ordering::Relaxed);
-                let mut since = self.live_restore.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut since = lock(&self.live_restore);
                 *since = (info.live_restore_enabled == Some(true)).then(|| since.unwrap_or_else(ring_runtime::now));
                 EngineFacts::of(version.clone(), &info)
             }
             _ => EngineFacts { version: version.clone(), ..EngineFacts::default() },
         };
-        *self.facts.lock().unwrap_or_else(PoisonError::into_inner) = Some(facts.clone());
+        *lock(&self.facts) = Some(facts.clone());
         Ok(facts.description.unwrap_or(version))
     }
 
     /// A busy Podman still runs containers, so only a failed ping is a problem.
     async fn without_version(&self, client: &Client, docker: &Docker) -> Result<String, RuntimeError> {
         docker.ping().await.map_err(|error| client.unavailable(&error))?;
-        let facts = self.facts.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default().clone();
+        let facts = lock(&self.facts).get_or_insert_default().clone();
         Ok(facts.description.unwrap_or(facts.version))
     }
 
@@ -120,7 +121,7 @@ impl ProbeCache {
 
     /// Clears the cache, because the engine was restarted and may have other settings.
     pub(crate) fn forget(&self) {
-        *self.facts.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *lock(&self.facts) = None;
     }
 
     /// Whether the engine ran without root when it last described itself.
@@ -129,7 +130,7 @@ impl ProbeCache {
     }
 
     pub(crate) fn live_restore_since(&self) -> Option<Timestamp> {
-        *self.live_restore.lock().unwrap_or_else(PoisonError::into_inner)
+        *lock(&self.live_restore)
     }
 
     /// The number of processors of the engine, if it has described itself.
@@ -143,7 +144,7 @@ impl ProbeCache {
     }
 
     fn current(&self) -> Option<EngineFacts> {
-        self.facts.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.facts).clone()
     }
 }
 

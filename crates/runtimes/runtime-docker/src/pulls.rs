@@ -2,10 +2,11 @@
 
 use std::collections::HashMap;
 use std::future::Future;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, WeakShared};
+use ring_support::lock;
 use ring_types::PullProgress;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -40,7 +41,7 @@ pub(crate) struct Meter(Mutex<HashMap<String, PullProgress>>);
 impl Meter {
     /// Reads one message of the engine. `counts` are the done and the total bytes of its step.
     pub(crate) fn record(&self, layer: &str, status: &str, counts: Option<(u64, u64)>) {
-        let mut layers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut layers = lock(&self.0);
         match (status, counts, layers.get_mut(layer)) {
             ("Downloading", Some((bytes, total)), _) => drop(layers.insert(layer.to_owned(), PullProgress { bytes, total })),
             ("Download complete", _, Some(known)) => known.bytes = known.total,
@@ -49,7 +50,7 @@ impl Meter {
     }
 
     fn sum(&self) -> PullProgress {
-        let layers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let layers = lock(&self.0);
         PullProgress { bytes: layers.values().map(|one| one.bytes).sum(), total: layers.values().map(|one| one.total).sum() }
     }
 }
@@ -71,7 +72,7 @@ impl Default for Pulls {
 
 impl Pulls {
     pub(crate) fn meter(&self, image: &str) -> Arc<Meter> {
-        let (mut meters, meter) = (self.meters.lock().unwrap_or_else(PoisonError::into_inner), Arc::default());
+        let (mut meters, meter) = (lock(&self.meters), Arc::default());
         meters.retain(|_, meter| meter.strong_count() > 0);
         meters.insert(image.to_owned(), Arc::downgrade(&meter));
         meter
@@ -79,7 +80,7 @@ impl Pulls {
 
     /// None unless the image is being pulled.
     pub(crate) fn progress(&self, image: &str) -> Option<PullProgress> {
-        Some(self.meters.lock().unwrap_or_else(PoisonError::into_inner).get(image)?.upgrade()?.sum())
+        Some(lock(&self.meters).get(image)?.upgrade()?.sum())
     }
 
     /// Joins the pull with this key, or starts it.
@@ -88,7 +89,7 @@ impl Pulls {
         Pull: Future<Output = Pulled> + Send + 'static,
     {
         let pulling = {
-            let mut in_progress = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut in_progress = lock(&self.running);
             // Drops finished and cancelled pulls.
             in_progress.retain(|_, pulling| pulling.upgrade().is_some_and(|pulling| pulling.peek().is_none()));
             let joined = in_progress.get(&key).and_then(WeakShared::upgrade);

@@ -3,7 +3,7 @@
 mod turns;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -57,13 +57,13 @@ impl Starts {
     }
 
     fn join_or_begin(self: &Arc<Self>, containers: &Arc<Containers>, instance: InstanceId) -> Starting {
-        let mut starts = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut starts = ring_support::lock(&self.requests);
         let begin = || {
             let (starts, containers) = (Arc::clone(self), Arc::clone(containers));
             // A separate task, so that the request continues without a waiting caller.
             let task = tokio::spawn(async move {
                 let done = start_once(&containers, instance).await;
-                starts.requests.lock().unwrap_or_else(PoisonError::into_inner).remove(&instance);
+                ring_support::lock(&starts.requests).remove(&instance);
                 done
             });
             let lost = |error| Err(RuntimeError::new(RuntimeErrorKind::Other, format!("the start task failed: {error}")));

@@ -1,6 +1,6 @@
 //! Watches running instances and detects their exit.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ring_runtime_host::proc::wait_exit;
@@ -15,12 +15,12 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 impl Shared {
     /// Watches an instance until it has exited. Does nothing if it is already watched.
     pub(crate) fn watch(self: &Arc<Self>, instance: InstanceId) {
-        if self.watched.lock().unwrap_or_else(PoisonError::into_inner).insert(instance) {
+        if ring_support::lock(&self.watched).insert(instance) {
             let shared = Arc::clone(self);
             tokio::spawn(async move {
                 let ended = shared.ended.clone();
                 ended.run_until_cancelled(shared.watch_until_exit(instance)).await;
-                shared.watched.lock().unwrap_or_else(PoisonError::into_inner).remove(&instance);
+                ring_support::lock(&shared.watched).remove(&instance);
             });
         }
     }

@@ -12,7 +12,7 @@ mod world;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use ring_types::{ExitOutcome, InstanceId, RuntimeKind, Timestamp};
@@ -173,7 +173,7 @@ impl FakeRuntime {
     }
 
     fn world(&self) -> MutexGuard<'_, World> {
-        self.world.lock().unwrap_or_else(PoisonError::into_inner)
+        ring_support::lock(&self.world)
     }
 
     /// Wakes all waiting operations and sends the hint.

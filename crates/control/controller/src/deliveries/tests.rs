@@ -1,7 +1,7 @@
 //! Tests of deliveries on a cluster in memory, with simulated receivers.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -44,7 +44,7 @@ impl Receivers {
     }
 
     fn set_behaviour(&self, n: u128, manner: Behaviour) {
-        self.behaviours.lock().unwrap_or_else(PoisonError::into_inner).insert(id(n), manner);
+        ring_support::lock(&self.behaviours).insert(id(n), manner);
     }
 
     fn received(&self, n: u128) -> Vec<u64> {
@@ -65,7 +65,7 @@ impl Deliverer for Receivers {
         let key = attempt.webhook.id;
         let tries = self.attempts.borrow().iter().filter(|(webhook, ..)| *webhook == key).count();
         self.attempts.send_modify(|seen| seen.push((key, attempt.delivery.number, attempt.delivery.attempts)));
-        let manner = self.behaviours.lock().unwrap_or_else(PoisonError::into_inner).get(&key).copied();
+        let manner = ring_support::lock(&self.behaviours).get(&key).copied();
         match manner.unwrap_or(Behaviour::Accepts) {
             Behaviour::Accepts => Ok(()),
             Behaviour::Hangs => std::future::pending().await,

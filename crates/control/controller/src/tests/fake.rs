@@ -1,11 +1,12 @@
 //! A cluster with one control node in memory. It applies each proposal immediately.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use ring_state::{ApplyDeployment, Bootstrap, Command, EnrolNode, Entry, InstanceReport, Reply, RowKey, State};
 use ring_store::{Change, Committed, Leadership, MemberError, MemberVersion, ProposeError, StoreStatus, Update};
+use ring_support::lock;
 use ring_types::{
     ClusterId, Cpu, DeploymentId, ExitOutcome, ExitStatus, InstanceId, InstanceState, Kind, MemberId, Memory, Name, NodeCapacity,
     NodeId, NodeInfo, RequestId, RuntimeKind, RuntimeReport, Span, Specification, Timestamp, UserId,
@@ -41,10 +42,6 @@ impl UpdateStream for FakeUpdates {
     async fn next(&mut self) -> Option<Update> {
         self.0.recv().await.ok()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[async_trait]

@@ -1,7 +1,7 @@
 //! Remembers who has recently read the list of deployments. Such a program can be a proxy that ring does not control.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use ring_types::UpdatePolicy;
@@ -24,7 +24,7 @@ impl Readers {
     }
 
     fn record_at(&self, name: Option<&str>, wait: Duration, now: Instant) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = ring_support::lock(&self.0);
         if all.len() >= MAX_NAMES {
             all.retain(|_, until| *until > now);
         }
@@ -34,7 +34,7 @@ impl Readers {
     }
 
     fn may_use_at(&self, name: &str, now: Instant) -> bool {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = ring_support::lock(&self.0);
         [None, Some(name.to_owned())].iter().any(|name| all.get(name).is_some_and(|until| *until > now))
     }
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use ring_state::{AuditContext, AuditRecord, AuditRefusal, Command, Explanation, State};
@@ -44,7 +44,7 @@ struct Batch {
 impl AuditRecorder {
     /// Adds a record. An equal pending record only gets a higher count.
     pub(crate) fn add(&self, record: AuditRecord) {
-        let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pending = ring_support::lock(&self.pending);
         let key = format!("{:?}{:?}{:?}{:?}", record.note, record.namespace, record.objects, record.refused);
         let full = pending.lines.len() >= MAX_RECORDS;
         match pending.lines.entry(key) {
@@ -114,7 +114,7 @@ impl AuditRecorder {
     }
 
     fn take_batch(&self, served_by: &str) -> Option<Batch> {
-        let taken = std::mem::take(&mut *self.pending.lock().unwrap_or_else(PoisonError::into_inner));
+        let taken = std::mem::take(&mut *ring_support::lock(&self.pending));
         let mut records: Vec<_> = taken.lines.into_values().collect();
         records.extend((taken.dropped > 0).then(|| excess_record(served_by, taken.dropped)));
         (!records.is_empty()).then(|| Batch { request: ids::random_request_id(), records })

@@ -4,7 +4,7 @@
 //! stored time is at most two intervals old. A killed control node loses its pending uses.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use ring_state::{ApiToken, Command, TokenUse, limits};
@@ -38,7 +38,7 @@ impl LastUsedRecorder {
     }
 
     fn add(&self, uses: impl IntoIterator<Item = TokenUse>) {
-        let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pending = ring_support::lock(&self.pending);
         for used in uses {
             let at = pending.entry(used.token).or_insert(used.at);
             *at = used.at.max(*at);
@@ -48,7 +48,7 @@ impl LastUsedRecorder {
     }
 
     fn take_pending(&self) -> Vec<TokenUse> {
-        let taken = std::mem::take(&mut *self.pending.lock().unwrap_or_else(PoisonError::into_inner));
+        let taken = std::mem::take(&mut *ring_support::lock(&self.pending));
         taken.into_iter().map(|(token, at)| TokenUse { token, at }).collect()
     }
 

@@ -3,7 +3,7 @@
 mod control_nodes;
 mod download;
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -35,7 +35,7 @@ impl BlobSource for Source {
     async fn open(&self, blob: &Blob) -> Result<BlobStream, RuntimeError> {
         let progress = Arc::clone(&self.progress);
         let count = move |bytes: u64, total: u64| {
-            let mut progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut progress = ring_support::lock(&progress);
             let sum = progress.unwrap_or_default();
             *progress = Some(PullProgress { bytes: sum.bytes + bytes, total: sum.total + total });
         };
@@ -44,6 +44,6 @@ impl BlobSource for Source {
     }
 
     fn progress(&self) -> Option<PullProgress> {
-        *self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+        *ring_support::lock(&self.progress)
     }
 }

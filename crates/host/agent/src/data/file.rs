@@ -3,7 +3,7 @@
 use std::fs::{self};
 use std::io::{self};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use ring_support::files;
 use serde::Serialize;
@@ -30,7 +30,7 @@ impl<T: Clone + Default + PartialEq + Serialize + DeserializeOwned + Send + 'sta
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
-        self.value.lock().unwrap_or_else(PoisonError::into_inner)
+        ring_support::lock(&self.value)
     }
 
     /// Writes the value to disk if it has changed. Logs an error and returns false when that fails.

@@ -9,7 +9,7 @@ pub(crate) mod cleaner;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use ring_runtime::AnonymousVolumes;
 use ring_types::{InstanceId, Revision, RuntimeKind};
@@ -88,6 +88,6 @@ impl Storage {
     }
 
     fn kept(&self) -> MutexGuard<'_, Kept> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        ring_support::lock(&self.kept)
     }
 }

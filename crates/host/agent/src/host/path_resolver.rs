@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{io, thread};
 
@@ -57,7 +57,7 @@ impl<T: Clone + Send + Sync + 'static> PathResolver<T> {
     }
 
     fn join_or_begin(&self, path: &Path) -> Result<Running<T>, Arc<io::Error>> {
-        let mut all = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = ring_support::lock(&self.running);
         if let Some(running) = all.get(path) {
             return Ok(running.clone());
         }
@@ -65,7 +65,7 @@ impl<T: Clone + Send + Sync + 'static> PathResolver<T> {
         let (resolve, running, own) = (Arc::clone(&self.resolve), Arc::clone(&self.running), path.to_owned());
         thread::Builder::new().name("host-path".to_owned()).spawn(move || {
             let resolved = resolve(&own).map_err(Arc::new);
-            running.lock().unwrap_or_else(PoisonError::into_inner).remove(&own);
+            ring_support::lock(&running).remove(&own);
             // The request may have ended.
             let _ = sender.send(resolved);
         })?;

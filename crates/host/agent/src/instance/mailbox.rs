@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use ring_runtime::{AnonymousVolumes, MountedFile, RegistryLogin};
+use ring_support::lock;
 use ring_types::{Health, InstanceState, RuntimeKind, VolumeId};
 use tokio::sync::Notify;
 
@@ -114,7 +115,7 @@ struct State {
 impl Mailbox {
     /// Adds an update and wakes the task.
     pub(crate) fn put(&self, change: impl FnOnce(&mut InstanceUpdate)) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = lock(&self.state);
         change(&mut state.update);
         state.pending = true;
         drop(state);
@@ -123,12 +124,12 @@ impl Mailbox {
 
     /// Takes all updates. None when there are none.
     pub(crate) fn take(&self) -> Option<InstanceUpdate> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = lock(&self.state);
         std::mem::take(&mut state.pending).then(|| std::mem::take(&mut state.update))
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        !self.state.lock().unwrap_or_else(PoisonError::into_inner).pending
+        !lock(&self.state).pending
     }
 
     /// Waits for the next update.
@@ -142,27 +143,27 @@ impl Mailbox {
     }
 
     pub(crate) fn runtime(&self) -> Option<RuntimeKind> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).runtime
+        lock(&self.state).runtime
     }
 
     pub(crate) fn presence(&self) -> Presence {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).presence
+        lock(&self.state).presence
     }
 
     /// Returns the previous value.
     pub(crate) fn set_presence(&self, presence: Presence) -> Presence {
-        std::mem::replace(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner).presence, presence)
+        std::mem::replace(&mut lock(&self.state).presence, presence)
     }
 
     pub(crate) fn has_exited(&self) -> bool {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).has_exited
+        lock(&self.state).has_exited
     }
 
     pub(crate) fn set_exited(&self) {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).has_exited = true;
+        lock(&self.state).has_exited = true;
     }
 
     pub(crate) fn set_runtime(&self, kind: RuntimeKind) {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).runtime = Some(kind);
+        lock(&self.state).runtime = Some(kind);
     }
 }

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -56,7 +56,7 @@ impl Forwarder {
         let mut servers = host::read(&self.resolv_conf, self.port).servers;
         servers.retain(|server| *server != self.own);
         servers.truncate(MAX_SERVERS);
-        let silent = *self.silent.lock().unwrap_or_else(PoisonError::into_inner);
+        let silent = *ring_support::lock(&self.silent);
         if let Some((silent, _)) = silent.filter(|(_, since)| since.elapsed() < PENALTY) {
             servers.sort_by_key(|server| *server == silent);
         }
@@ -76,7 +76,7 @@ impl Forwarder {
                 Ok(None) => return None,
                 Ok(Some((server, Ok(reply)))) if is_usable(query, &reply) => {
                     if let Some(silent) = silent.filter(|silent: &SocketAddr| *silent != server) {
-                        *self.silent.lock().unwrap_or_else(PoisonError::into_inner) = Some((silent, Instant::now()));
+                        *ring_support::lock(&self.silent) = Some((silent, Instant::now()));
                     }
                     return Some(reply);
                 }

@@ -7,10 +7,10 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use lru::LruCache;
+use ring_support::lock;
 
 use crate::admission::client_of;
 use crate::limits::MAX_BUCKETS;
-use crate::proxy::lock;
 
 /// Threads rarely need the same part at the same time.
 const PARTS: usize = 16;

@@ -7,11 +7,11 @@ use gotatun::noise::TunnResult;
 use gotatun::noise::handshake::parse_handshake_anon;
 use gotatun::packet::{Packet, WgKind};
 use quinn_udp::{BATCH_SIZE, RecvMeta};
+use ring_support::lock;
 use tun_rs::{GROTable, SyncDevice, VIRTIO_NET_HDR_LEN};
 
 use super::socket::Path;
 use super::{MAX_PACKET, Shared, Table, wait};
-use crate::lock;
 
 const PACKETS_PER_WRITE: usize = 96;
 

@@ -8,8 +8,7 @@ use gotatun::noise::TunnResult;
 use gotatun::noise::rate_limiter::RateLimiter;
 use gotatun::packet::{Packet, WgKind, WgPacketType};
 use gotatun::x25519::PublicKey;
-
-use crate::lock;
+use ring_support::lock;
 
 /// Initiations in one tick from all senders. Further senders must prove their address with a cookie.
 const MAX_WITHOUT_COOKIE: u32 = 500;

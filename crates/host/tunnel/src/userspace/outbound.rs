@@ -3,10 +3,10 @@
 use std::io;
 use std::os::fd::AsFd;
 
+use ring_support::lock;
 use tun_rs::VIRTIO_NET_HDR_LEN;
 
 use super::{Ipv4Header, MAX_PACKET, Shared, is_deleted, wait};
-use crate::lock;
 
 /// Enough for the largest packet with segments of 128 bytes.
 const MAX_SEGMENTS: usize = 512;

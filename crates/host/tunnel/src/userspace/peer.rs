@@ -10,10 +10,11 @@ use gotatun::noise::{Tunn, TunnResult};
 use gotatun::packet::{Packet, WgKind};
 use gotatun::tun::MtuWatcher;
 use ipnet::Ipv4Net;
+use ring_support::lock;
 
 use super::socket::Path;
 use super::{Ipv4Header, Shared};
-use crate::{Key, PeerConfig, PeerStats, lock};
+use crate::{Key, PeerConfig, PeerStats};
 
 pub(super) struct Peer {
     pub(super) allowed: Ipv4Net,

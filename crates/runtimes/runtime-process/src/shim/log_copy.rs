@@ -2,7 +2,7 @@
 
 use std::os::fd::OwnedFd;
 use std::process::Child;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ring_runtime::LogSource;
@@ -48,7 +48,7 @@ impl LogCopier {
 async fn copy_output(source: LogSource, mut pipe: Receiver, logs: Arc<Mutex<LogWriter>>) {
     let mut lines = LineSplitter::new(source, LineEnding::Lf);
     let mut buffer = vec![0; CHUNK];
-    let write = |at, text: &[u8]| logs.lock().unwrap_or_else(PoisonError::into_inner).write(at, text);
+    let write = |at, text: &[u8]| ring_support::lock(&logs).write(at, text);
     loop {
         let read = pipe.read(&mut buffer).await.unwrap_or(0);
         let at = ring_runtime::now();

@@ -3,9 +3,10 @@
 //! A VMM can promise its guest more memory than the host has. So a guest that would exceed the memory of the host is rejected.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
+use ring_support::lock;
 use ring_types::{Cpu, InstanceId, Memory, Resources, StartFailure};
 
 use crate::config::{DEFAULT_CPUS, DEFAULT_MEMORY, HostResources, MIN_MEMORY};
@@ -48,7 +49,7 @@ pub(crate) struct MemoryBudget(Mutex<HashMap<InstanceId, Memory>>);
 impl MemoryBudget {
     /// Reserves memory for an instance. Fails if all guests together would exceed the memory of the host.
     pub(crate) fn reserve(&self, host: HostResources, instance: InstanceId, memory: Memory) -> Result<(), RuntimeError> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&self.0);
         let others = all.iter().filter(|(id, _)| **id != instance).map(|(_, memory)| memory.0).sum::<u64>();
         if others.saturating_add(memory.0) > host.memory.0 {
             let message = format!(
@@ -64,11 +65,11 @@ impl MemoryBudget {
 
     /// Adds an instance that is already running.
     pub(crate) fn adopt(&self, instance: InstanceId, memory: Memory) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(instance, memory);
+        lock(&self.0).insert(instance, memory);
     }
 
     pub(crate) fn release(&self, instance: InstanceId) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&instance);
+        lock(&self.0).remove(&instance);
     }
 }
 

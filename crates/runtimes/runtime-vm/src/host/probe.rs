@@ -1,7 +1,7 @@
 //! Checks whether this host can run micro-VMs.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use ring_types::{RuntimeKind, RuntimeReport};
@@ -82,12 +82,12 @@ impl HostProbe {
             .to_owned();
         let stays = run_program(program, "--help").await?.contains("--no-shutdown");
         let found = ProgramInfo { version, supports_no_shutdown: stays };
-        *self.cache.lock().unwrap_or_else(PoisonError::into_inner) = Some((cache_key, found.clone()));
+        *ring_support::lock(&self.cache) = Some((cache_key, found.clone()));
         Ok(found)
     }
 
     fn cached(&self, cache_key: &FileVersion) -> Option<ProgramInfo> {
-        let known = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = ring_support::lock(&self.cache);
         known.as_ref().filter(|(of, _)| of == cache_key).map(|(_, found)| found.clone())
     }
 }

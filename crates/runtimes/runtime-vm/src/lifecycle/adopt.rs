@@ -1,7 +1,7 @@
 //! Finds the machines of instances, and takes over instances that an earlier agent started.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
@@ -166,7 +166,7 @@ impl Adopter {
 
     /// Takes an instance over in the background, unless this is already in progress.
     pub(crate) fn adopt_in_background(self: &Arc<Self>, instance: InstanceId) {
-        let inserted = self.adopting.lock().unwrap_or_else(PoisonError::into_inner).insert(instance);
+        let inserted = ring_support::lock(&self.adopting).insert(instance);
         if !inserted {
             return;
         }
@@ -177,7 +177,7 @@ impl Adopter {
             if let Some(Err(error)) = adopted {
                 tracing::error!(%instance, %error, "cannot supervise a running instance; retrying at the next inspection");
             }
-            adopter.adopting.lock().unwrap_or_else(PoisonError::into_inner).remove(&instance);
+            ring_support::lock(&adopter.adopting).remove(&instance);
         });
     }
 

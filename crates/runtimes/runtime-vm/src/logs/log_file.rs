@@ -2,7 +2,7 @@
 
 use std::fs::{File, TryLockError};
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ring_runtime::LogSource;
@@ -56,13 +56,13 @@ impl LogFile {
     }
 
     pub(crate) fn written(&self) -> u64 {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner).written()
+        ring_support::lock(&self.inner).written()
     }
 
     /// The closure owns the lock, so that the lock is not released during a write.
     async fn with<T: Default + Send + 'static>(&self, work: impl FnOnce(&mut Journal) -> T + Send + 'static) -> T {
         let own = self.clone();
-        let done = tokio::task::spawn_blocking(move || work(&mut own.inner.lock().unwrap_or_else(PoisonError::into_inner)));
+        let done = tokio::task::spawn_blocking(move || work(&mut ring_support::lock(&own.inner)));
         done.await.unwrap_or_default()
     }
 }

@@ -1,12 +1,13 @@
 //! The supervised machines of this host.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::stream::BoxStream;
 use ring_runtime::{Hint, RuntimeError, RuntimeErrorKind};
 use ring_runtime_host::hints::Hints;
+use ring_support::lock;
 use ring_types::InstanceId;
 use tokio_util::sync::CancellationToken;
 
@@ -39,7 +40,7 @@ impl Machines {
 
     /// Returns the supervised machine of an instance.
     pub(crate) fn get(&self, instance: InstanceId) -> Option<MachineHandle> {
-        let handles = self.handles.lock().unwrap_or_else(PoisonError::into_inner);
+        let handles = lock(&self.handles);
         handles.get(&instance).filter(|handle| !handle.requests.is_closed()).cloned()
     }
 
@@ -59,7 +60,7 @@ impl Machines {
 
     /// Supervises a machine until it ends or the runtime is dropped.
     pub(crate) fn supervise(&self, instance: InstanceId, (machine, handle): (Machine, MachineHandle)) {
-        self.handles.lock().unwrap_or_else(PoisonError::into_inner).insert(instance, handle);
+        lock(&self.handles).insert(instance, handle);
         let ended = self.shutdown.clone();
         tokio::spawn(async move { ended.run_until_cancelled(Box::pin(machine.run())).await });
         self.notify_changed(instance);
@@ -67,7 +68,7 @@ impl Machines {
 
     /// Removes a machine that has ended.
     pub(super) fn remove(&self, instance: InstanceId) {
-        self.handles.lock().unwrap_or_else(PoisonError::into_inner).remove(&instance);
+        lock(&self.handles).remove(&instance);
     }
 
     /// Notifies all subscribers that an instance may have changed.

@@ -1,6 +1,6 @@
 //! The download of one blob. After an error, it continues at the same offset on the next control node.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -41,7 +41,7 @@ struct Download {
 
 /// The download begins at the first poll. The last part follows the check of the digest, so no reader gets a whole damaged blob.
 pub(super) fn start(source: Source, blob: Blob) -> BlobStream {
-    let connection = source.idle.lock().unwrap_or_else(PoisonError::into_inner).take();
+    let connection = ring_support::lock(&source.idle).take();
     let untried = source.blobs.addresses();
     let download = Download { source, blob, offset: 0, hasher: Sha256::new(), permit: None, connection, parts: None, untried };
     let parts = stream::try_unfold(Some(Box::new(download)), |download| async move {
@@ -126,7 +126,7 @@ impl Download {
         if format!("sha256:{}", hex::encode(std::mem::take(&mut self.hasher).finalize())) != self.blob.digest {
             return Err(self.error(&format!("is damaged, because its data has another digest; {REPAIR}")));
         }
-        *self.source.idle.lock().unwrap_or_else(PoisonError::into_inner) = self.connection.take();
+        *ring_support::lock(&self.source.idle) = self.connection.take();
         Ok(())
     }
 

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::net::UdpSocket;
@@ -57,7 +57,7 @@ struct Port {
 impl Port {
     /// Returns the flow of a client, or None if there are too many clients.
     fn flow(&self, client: SocketAddr) -> Option<Arc<Flow>> {
-        let mut flows = self.flows.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut flows = ring_support::lock(&self.flows);
         if let Some(flow) = flows.get(&client) {
             self.touch(flow);
             return Some(Arc::clone(flow));
@@ -107,7 +107,7 @@ impl Port {
 
     /// Removes a flow unless it was used in the meantime.
     fn remove_if_idle(&self, client: SocketAddr, flow: &Flow) -> bool {
-        let mut flows = self.flows.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut flows = ring_support::lock(&self.flows);
         let last = Duration::from_millis(flow.last.load(Ordering::Relaxed));
         let idle = self.bound_at.elapsed() >= last + self.idle;
         if idle {

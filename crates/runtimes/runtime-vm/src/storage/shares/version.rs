@@ -1,7 +1,7 @@
 //! Determines the version of `virtiofsd`.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 /// Path and modification time of a program.
@@ -16,12 +16,12 @@ impl VersionCache {
     pub(crate) async fn get(&self, program: &Path) -> Result<String, String> {
         let changed = std::fs::metadata(program).and_then(|found| found.modified()).ok();
         let cache_key = (program.to_owned(), changed);
-        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let known = ring_support::lock(&self.0).clone();
         if let Some((_, version)) = known.filter(|(of, _)| *of == cache_key) {
             return Ok(version);
         }
         let version = version(program).await?;
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((cache_key, version.clone()));
+        *ring_support::lock(&self.0) = Some((cache_key, version.clone()));
         Ok(version)
     }
 }
