@@ -31,11 +31,10 @@ mod outages;
 mod plain;
 mod plan;
 mod problems;
-mod released;
 mod rerun;
 mod retention;
 mod schedules;
-mod secret_values;
+pub(crate) mod secret_values;
 mod slot_homes;
 mod stop;
 mod timeline;
@@ -107,9 +106,9 @@ impl State {
 }
 
 /// A log entry that is being applied, with its changes so far.
-struct Tx<'a> {
-    state: &'a mut State,
-    revision: Revision,
+pub(crate) struct Tx<'a> {
+    pub(crate) state: &'a mut State,
+    pub(crate) revision: Revision,
     at: Timestamp,
     changed: BTreeSet<RowKey>,
 }
@@ -221,7 +220,7 @@ impl<'a> Tx<'a> {
         Ok(Reply::Done)
     }
 
-    fn put(&mut self, row: Row) {
+    pub(crate) fn put(&mut self, row: Row) {
         let key = row.key();
         debug_assert!(
             key.table().feature().is_none_or(|feature| self.state.has(feature)),

@@ -1,4 +1,5 @@
 //! Code that exists only for released versions.
 
+mod apply;
 pub(crate) mod causes;
 pub(crate) mod texts;

@@ -5,6 +5,7 @@
 
 mod guard;
 mod record;
+mod released;
 #[cfg(test)]
 mod tests;
 
@@ -57,18 +58,6 @@ impl Forwarding {
         self.file.write(&record)?;
         guard::apply(&record.interfaces).await?;
         set("1")
-    }
-
-    /// Takes over the forwarding that an earlier release has enabled with its own record. `existing` lists the interfaces of
-    /// that time.
-    pub async fn adopt(&self, mut existing: BTreeSet<String>) -> io::Result<()> {
-        let _lock = self.file.lock().await?;
-        if !is_enabled()? {
-            return Ok(());
-        }
-        existing.insert("lo".to_owned());
-        let record = self.file.read()?.map_or_else(|| Record::new(of_host(existing), BTreeSet::new()), Ok)?;
-        self.join(record).await
     }
 
     /// Disables forwarding if ring has enabled it, and neither another user nor a new interface may need it.

@@ -10,7 +10,6 @@ pub(crate) mod disk;
 mod engine;
 mod layer;
 mod registry;
-mod released;
 pub(crate) mod rootfs;
 mod stored;
 mod token;
@@ -33,17 +32,17 @@ use tempfile::TempDir;
 use tokio::sync::Semaphore;
 
 use cache::Cache;
-use config::ImageConfig;
+pub(crate) use config::ImageConfig;
 pub use engine::EngineAddress;
 use engine::{Engine, EngineImage};
 use layer::Layer;
-use registry::RemoteImage;
+pub(crate) use registry::RemoteImage;
 
 use crate::image::rootfs::{RootImage, RootfsProvider};
 use ring_folder_copy::Layers;
 
 /// Limit for the reply of a registry if the host has the image.
-const SHORT_REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const SHORT_REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Limit for the reply of a registry if the host does not have the image.
 const REGISTRY_TIMEOUT: Duration = Duration::from_mins(1);
@@ -75,9 +74,9 @@ impl ImagesConfig {
 
 /// The root file systems of this host.
 pub struct Images {
-    config: ImagesConfig,
-    cache: Cache,
-    engine: Engine,
+    pub(crate) config: ImagesConfig,
+    pub(crate) cache: Cache,
+    pub(crate) engine: Engine,
     slots: Semaphore,
 }
 
@@ -298,7 +297,7 @@ impl RootfsProvider for Images {
     }
 }
 
-fn refuse(cause: StartFailure, message: String) -> RuntimeError {
+pub(crate) fn refuse(cause: StartFailure, message: String) -> RuntimeError {
     RuntimeError::new(RuntimeErrorKind::Start(cause), message)
 }
 

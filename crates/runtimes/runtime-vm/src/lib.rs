@@ -33,6 +33,7 @@ mod lifecycle;
 mod logs;
 mod machine;
 pub mod net;
+mod released;
 mod storage;
 mod vmm;
 

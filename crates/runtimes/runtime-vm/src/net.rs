@@ -60,7 +60,8 @@ pub use cluster::ClusterGuest;
 pub use forwarder::forwarder_main;
 use forwarder::{Forwarder, Orders};
 use host::HostNetwork;
-use record::{NetworkRecord, RecordFiles, TapRecord};
+pub(crate) use record::NetworkRecord;
+use record::{RecordFiles, TapRecord};
 use rules::Rules;
 
 /// Delay before a forwarder is replaced, so that one which cannot work does not occupy a processor.
@@ -148,8 +149,8 @@ pub struct Traffic {
 /// The network of all micro-VMs on this host. Only one instance may use a directory at a time.
 pub struct Network {
     config: NetworkConfig,
-    files: RecordFiles,
-    forwarding: Forwarding,
+    pub(crate) files: RecordFiles,
+    pub(crate) forwarding: Forwarding,
     state: Mutex<State>,
 }
 

@@ -7,6 +7,7 @@ use ring_state::{Cause, Deployment, Instance, Phase, Problem, State, Subject, Sy
 use ring_types::{DeploymentStatus, Name, NodeId, NodeStatus, ProblemKind, TimelineKind, Timestamp, counted};
 
 use super::{FAILURE_AGE, Pace};
+use crate::released::cause;
 
 /// A worker that is down, lacks instances or crashes has one problem.
 const PART: &str = "instances";
@@ -175,11 +176,6 @@ impl Facts<'_> {
             format!("ring logs {name} --all --since 10m --tail 20")
         }
     }
-}
-
-/// Below cluster version 6, only the restarts show a fault.
-fn cause(version: &Deployment) -> Option<Cause> {
-    version.verdict().map_or_else(|| (version.restart_count > 0).then_some(Cause::Crashing), |verdict| verdict.cause)
 }
 
 /// An instance in a crash loop serves for a moment after each start, so it counts only after its proof.

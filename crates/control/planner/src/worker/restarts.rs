@@ -9,7 +9,7 @@ use super::slots::{self, Slot, SlotState};
 use super::{Findings, health};
 use crate::deployment::view::InstanceView;
 use crate::deployment::{DeploymentPlanner, NewInstance, backoff};
-use crate::messages;
+use crate::{messages, released};
 
 /// An update fails after this number of restarts of one slot without a healthy time. The old version keeps running.
 const MAX_UPDATE_RESTARTS: u32 = 5;
@@ -78,12 +78,6 @@ fn ended_instance<'v, 'a>(planner: &'v DeploymentPlanner<'a, '_>, slot: &Slot) -
     slot.ended.filter(|_| slot.state == SlotState::Ended).map(|index| &planner.views[index])
 }
 
-/// Returns the restart count of a slot. Before cluster version 4, all slots of a deployment share one count.
-fn restarts(planner: &DeploymentPlanner<'_, '_>, view: &InstanceView<'_>) -> u32 {
-    let own = view.record.map_or(0, |record| record.restarts);
-    if planner.state.supports_worker_recovery() { own } else { planner.deployment.restart_count }
-}
-
 /// Returns the ended slots that are not restarted.
 pub(super) fn stopped_slots(planner: &DeploymentPlanner<'_, '_>, slots: &[Slot]) -> Option<StoppedSlots> {
     let policy = planner.deployment.spec.restart;
@@ -95,7 +89,7 @@ pub(super) fn stopped_slots(planner: &DeploymentPlanner<'_, '_>, slots: &[Slot])
         let Some((view, crash)) = ended_instance(planner, slot).and_then(|view| Some((view, crash(planner, view)?))) else {
             continue;
         };
-        let restarts = restarts(planner, view);
+        let restarts = released::restarts(planner.state, planner.deployment, view.record.map_or(0, |record| record.restarts));
         // The program itself can exit with 126 or 127. A missing command ends at once, at its first start, and in all slots.
         let never_started = crash.permanent_failure().is_some() && restarts == 0 && !others_run && ended_at_once(view);
         if restarts < limit && !never_started {
@@ -119,7 +113,7 @@ pub(super) fn next_instance(
 ) -> Option<NewInstance> {
     let view = ended_instance(planner, slot)?.clone();
     let crash = crash(planner, &view);
-    let count = restarts(planner, &view) + 1;
+    let count = released::restarts(planner.state, planner.deployment, view.record.map_or(0, |record| record.restarts)) + 1;
     let due = restart_time(planner, &view, crash.is_some().then_some(count));
     if due <= planner.now {
         return Some(NewInstance { slot: slot.number, attempt: view.attempt + 1, restart: crash.is_some() });

@@ -88,7 +88,7 @@ impl Tx<'_> {
     }
 
     /// The node will not run the deployment again without an operator.
-    pub(super) fn is_leaving(&self, node: NodeId, deployment: &Deployment) -> bool {
+    pub(crate) fn is_leaving(&self, node: NodeId, deployment: &Deployment) -> bool {
         let outage = self.state.node(node).and_then(|node| node.outage(deployment.spec.runtime));
         self.state.is_lost_or_removed(node) || self.state.is_draining(node) || outage.is_some_and(|outage| outage.lost)
     }
@@ -107,7 +107,7 @@ impl Tx<'_> {
         }
     }
 
-    pub(super) fn check_unshared(&self, deployment: &Deployment, volume: &Volume) -> Result<(), RefusalReason> {
+    pub(crate) fn check_unshared(&self, deployment: &Deployment, volume: &Volume) -> Result<(), RefusalReason> {
         let runs = |d: &Deployment| self.state.instances_of(d.id).any(|i| may_run(i) && !self.state.is_lost(i));
         let others = self.state.deployments_mounting(volume).filter(|d| d.spec.name != deployment.spec.name && runs(d));
         let others: BTreeSet<_> = others.map(|d| name_of(&d.spec)).collect();

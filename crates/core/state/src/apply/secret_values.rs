@@ -15,7 +15,7 @@ use crate::{
 
 /// The time at which a version got its values. It makes a deployment with other values another version. Clients of cluster
 /// version 5 write the same label, so the upgrade replaces no instance.
-pub(super) const CHANGED_LABEL: &str = "ring.secrets-changed";
+pub(crate) const CHANGED_LABEL: &str = "ring.secrets-changed";
 
 /// A pin that no value has. Instances get the current value, and the next apply knows that they can have an older one.
 const FOLLOWS: u64 = u64::MAX;

@@ -1,5 +1,7 @@
 //! The event loop of one session: heartbeats, assignments, claims, reports and streams.
 
+mod released;
+
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -14,7 +16,7 @@ use ring_proto::agent::v1::{
 use ring_runtime::Runtime;
 use ring_types::ingress::{IngressEntry, IngressUpdate};
 use ring_types::network::NetworkUpdate;
-use ring_types::{Epoch, Feature, InstanceId, NodeInfo};
+use ring_types::{Epoch, InstanceId, NodeInfo};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_stream::StreamExt as _;
@@ -173,18 +175,6 @@ impl SessionLoop {
     fn send(&self, message: Ours) -> Result<(), SessionEnd> {
         let sent = self.outgoing.try_send(AgentMessage { message: Some(message) });
         sent.map_err(|_| SessionEnd::Disconnected("the control node does not read its messages".into()))
-    }
-
-    /// Repeats the description of a host with GPUs, a tunnel, disk pressure or a limit after a welcome message. Control nodes drop them
-    /// at older cluster versions, and the version can also grow between the registration and the first welcome message.
-    fn repeat_info(&self) -> Result<(), SessionEnd> {
-        let info = self.info.borrow();
-        if (info.gpus.is_empty() && info.network.is_none() && !info.disk_pressure && info.max_instances.is_none())
-            || !self.context.cluster_version().has(Feature::Network)
-        {
-            return Ok(());
-        }
-        self.send(Ours::Info(NodeInfoUpdate { info: Some(info.to_wire()) }))
     }
 
     /// Sends the answer to a request that could not start, if there is one.

@@ -27,7 +27,7 @@ use crate::image::rootfs::RootImage;
 const DISK: &str = "root.ext4";
 const CONFIG: &str = "image.json";
 
-pub(super) struct Cache {
+pub(crate) struct Cache {
     dir: PathBuf,
     ready: tokio::sync::OnceCell<()>,
     locks: Locks<String>,
@@ -109,7 +109,7 @@ impl Cache {
     }
 
     /// Stores changed settings of a file system from [`Self::find`].
-    pub(super) fn update(&self, root: &RootImage) -> io::Result<()> {
+    pub(crate) fn update(&self, root: &RootImage) -> io::Result<()> {
         self.replace(&root.disk.with_file_name(CONFIG), root)
     }
 

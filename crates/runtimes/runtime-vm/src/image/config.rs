@@ -9,17 +9,17 @@ use super::layer::digest_of;
 
 /// The configuration of an image. Its digest identifies the image, because it contains the digests of all layers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct ImageConfig {
+pub(crate) struct ImageConfig {
     pub(super) digest: String,
     /// Digests of the uncompressed layers, from the lowest to the highest.
     pub(super) layers: Vec<String>,
-    pub(super) run: RunConfig,
+    pub(crate) run: RunConfig,
 }
 
 /// Default process settings of the image.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(super) struct RunConfig {
+pub(crate) struct RunConfig {
     pub(super) entrypoint: Option<Vec<String>>,
     pub(super) cmd: Option<Vec<String>>,
     pub(super) env: Option<Vec<String>>,
@@ -33,11 +33,11 @@ pub(super) struct RunConfig {
 }
 
 impl RunConfig {
-    pub(super) fn check(&self) -> ImageCheck {
+    pub(crate) fn check(&self) -> ImageCheck {
         ImageCheck::from_config(&self.other)
     }
 
-    pub(super) fn volumes(&self) -> Vec<String> {
+    pub(crate) fn volumes(&self) -> Vec<String> {
         self.volumes.iter().flat_map(BTreeMap::keys).cloned().collect()
     }
 }
@@ -58,7 +58,7 @@ struct RootFs {
 
 impl ImageConfig {
     /// Parses a configuration. Rejects images for other platforms.
-    pub(super) fn parse(bytes: &[u8]) -> Result<Self, String> {
+    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, String> {
         let whole: RawImageConfig =
             serde_json::from_slice(bytes).map_err(|error| format!("invalid image configuration: {error}"))?;
         let os = whole.os.as_deref().filter(|os| !os.is_empty()).unwrap_or("linux");

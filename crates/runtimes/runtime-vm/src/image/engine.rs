@@ -44,19 +44,19 @@ pub enum EngineAddress {
 }
 
 /// Client for the engine, which may not exist.
-pub(super) struct Engine {
+pub(crate) struct Engine {
     /// None disables the engine.
     address: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct EngineImage {
+pub(crate) struct EngineImage {
     /// Id in the engine. It identifies the content.
     pub(super) id: String,
     /// Digest of the registry, or the id if there is none.
-    pub(super) digest: String,
-    pub(super) volumes: Vec<String>,
-    pub(super) check: ImageCheck,
+    pub(crate) digest: String,
+    pub(crate) volumes: Vec<String>,
+    pub(crate) check: ImageCheck,
 }
 
 impl EngineImage {
@@ -95,7 +95,7 @@ impl Engine {
 
     /// Returns the image with this name. Also returns None if the engine is missing or does not reply, because registries can
     /// provide the image.
-    pub(super) async fn find(&self, image: &str) -> Option<EngineImage> {
+    pub(crate) async fn find(&self, image: &str) -> Option<EngineImage> {
         let docker = self.connect()?;
         let request_future = async {
             let docker = docker.negotiate_version().await.ok()?;

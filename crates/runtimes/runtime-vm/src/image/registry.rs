@@ -32,7 +32,7 @@ const MAX_CONFIG: i64 = 8 << 20;
 const CONCURRENT_LAYERS: usize = 3;
 
 /// An image in a registry, and the login for it.
-pub(super) struct RemoteImage {
+pub(crate) struct RemoteImage {
     image: String,
     client: Client,
     reference: Reference,
@@ -43,10 +43,10 @@ pub(super) struct RemoteImage {
 }
 
 /// Manifest and configuration of an image.
-pub(super) struct RemoteManifest {
+pub(crate) struct RemoteManifest {
     /// Digest to which the image name refers.
     pub(super) digest: String,
-    pub(super) config: Vec<u8>,
+    pub(crate) config: Vec<u8>,
     pub(super) layers: Vec<OciDescriptor>,
 }
 
@@ -55,7 +55,7 @@ impl RemoteImage {
     ///
     /// Returns [`StartFailure::ImagePull`] for an unsupported login, and if the host has no certificate authorities. The client
     /// always needs them.
-    pub(super) fn new(image: &str, reference: Reference, login: Option<Login>, plain: &[String]) -> Result<Self, RuntimeError> {
+    pub(crate) fn new(image: &str, reference: Reference, login: Option<Login>, plain: &[String]) -> Result<Self, RuntimeError> {
         let auth = match &login {
             None => RegistryAuth::Anonymous,
             Some(Login { secret: LoginSecret::Password { username, password }, .. }) => {
@@ -92,7 +92,7 @@ impl RemoteImage {
     }
 
     /// Fetches the manifest and the configuration for this platform. `limit` applies to the whole request.
-    pub(super) async fn fetch_manifest(&self, limit: Duration) -> Result<RemoteManifest, PullError> {
+    pub(crate) async fn fetch_manifest(&self, limit: Duration) -> Result<RemoteManifest, PullError> {
         let request_future = async {
             self.authorize().await?;
             let response = self.client.pull_image_manifest_and_list_digest(&self.reference, &self.auth).await;

@@ -127,7 +127,7 @@ impl Network {
 
     /// Chooses the address range for the first guest, and reserves it.
     async fn prepare_host(&self, state: &mut State, host: &HostNetwork, used: &[UsedNetwork]) -> io::Result<()> {
-        self.hand_over_forwarding(state).await?;
+        self.hand_over_forwarding(&mut state.network).await?;
         if state.records.is_empty() || state.network.is_none() {
             let range = self.choose_range(used, &self.interfaces(host).await?)?;
             let network = NetworkRecord { range, switched_on: None };
@@ -137,16 +137,6 @@ impl Network {
         }
         let Some(network) = &state.network else { return Ok(()) };
         host.reserve(network.range).await
-    }
-
-    /// Moves the forwarding that an earlier release has enabled to the shared record.
-    async fn hand_over_forwarding(&self, state: &mut State) -> io::Result<()> {
-        let Some(NetworkRecord { range, switched_on: Some(interfaces) }) = state.network.clone() else { return Ok(()) };
-        self.forwarding.adopt(interfaces).await?;
-        let network = NetworkRecord { range, switched_on: None };
-        self.files.save_network(Some(&network))?;
-        state.network = Some(network);
-        Ok(())
     }
 
     async fn interfaces(&self, host: &HostNetwork) -> io::Result<BTreeSet<u32>> {
@@ -239,7 +229,7 @@ impl Network {
     /// Applies the packet filter rules if they are missing or have changed.
     async fn apply_rules(&self, state: &mut State) -> io::Result<()> {
         // The new rules replace those with which an earlier release has kept the host from routing.
-        self.hand_over_forwarding(state).await?;
+        self.hand_over_forwarding(&mut state.network).await?;
         let Some(rules) = self.rules(state) else { return Ok(()) };
         let filter = self.filter()?;
         if state.applied.as_ref() == Some(&rules) && filter.is_applied(&rules).await? {
@@ -253,7 +243,7 @@ impl Network {
 
     /// Reverts all changes of the host after the last instance was removed.
     async fn restore_host(&self, state: &mut State) -> io::Result<()> {
-        self.hand_over_forwarding(state).await?;
+        self.hand_over_forwarding(&mut state.network).await?;
         if let Some(rules) = self.rules(state) {
             HostNetwork::open()?.release(rules.range).await?;
             state.applied = None;

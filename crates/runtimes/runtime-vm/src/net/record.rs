@@ -44,16 +44,16 @@ pub(super) struct TapRecord {
 
 /// Network record of the host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct NetworkRecord {
+pub(crate) struct NetworkRecord {
     /// Range of all guest addresses.
-    pub(super) range: Ipv4Net,
+    pub(crate) range: Ipv4Net,
     /// Interfaces that existed when an earlier release enabled forwarding. None after they have moved to the shared record.
-    pub(super) switched_on: Option<BTreeSet<String>>,
+    pub(crate) switched_on: Option<BTreeSet<String>>,
 }
 
 /// Directory of the record files.
 #[derive(Clone, Debug)]
-pub(super) struct RecordFiles(PathBuf);
+pub(crate) struct RecordFiles(PathBuf);
 
 impl RecordFiles {
     pub(super) fn new(dir: &Path) -> Self {
@@ -79,7 +79,7 @@ impl RecordFiles {
         Ok((read(&self.0.join("host"))?, records))
     }
 
-    pub(super) fn save_network(&self, network: Option<&NetworkRecord>) -> io::Result<()> {
+    pub(crate) fn save_network(&self, network: Option<&NetworkRecord>) -> io::Result<()> {
         self.write_file("host", network)
     }
 

@@ -108,11 +108,6 @@ impl Rules {
         format!("RING-{}", self.prefix.to_uppercase())
     }
 
-    /// Only earlier releases create this chain, so it is only removed.
-    fn host_chain(&self) -> String {
-        format!("{}-HOST", self.chain())
-    }
-
     fn table(&self) -> String {
         format!("ring_{}", self.prefix)
     }
@@ -143,7 +138,7 @@ impl Rules {
         [
             ("raw", self.chain()),
             ("filter", self.chain()),
-            ("filter", self.host_chain()),
+            ("filter", crate::released::host_chain(&self.chain())),
             ("filter", self.input_chain()),
             ("nat", self.dns_chain()),
             ("nat", self.chain()),

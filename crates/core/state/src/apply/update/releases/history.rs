@@ -74,7 +74,7 @@ impl Tx<'_> {
         }
     }
 
-    pub(in crate::apply) fn put_release(&mut self, release: Release) {
+    pub(crate) fn put_release(&mut self, release: Release) {
         self.put(Row::Release(Arc::new(Release { version: self.revision, ..release })));
     }
 

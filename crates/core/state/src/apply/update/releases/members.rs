@@ -153,7 +153,7 @@ impl Tx<'_> {
     }
 
     /// Writes the deployment only if the membership changes.
-    pub(in crate::apply) fn edit_membership(&mut self, id: DeploymentId, edit: impl FnOnce(&mut Membership)) {
+    pub(crate) fn edit_membership(&mut self, id: DeploymentId, edit: impl FnOnce(&mut Membership)) {
         let Some(deployment) = self.state.deployment(id).cloned() else { return };
         let mut membership = deployment.membership.clone();
         edit(&mut membership);

@@ -1,17 +1,20 @@
-//! Completes the images in the cache of a released version.
+//! Takes over the cached images and the network of released versions.
+
+use std::io;
 
 use oci_client::Reference;
 use ring_runtime::registry::{HostClient, login};
 use ring_runtime::{ImageCheck, RuntimeError, Workload};
 use ring_types::{Probe, PullPolicy, StartFailure};
 
-use super::rootfs::RootImage;
-use super::{ImageConfig, Images, RemoteImage, SHORT_REGISTRY_TIMEOUT, refuse};
+use crate::image::rootfs::RootImage;
+use crate::image::{ImageConfig, Images, RemoteImage, SHORT_REGISTRY_TIMEOUT, refuse};
+use crate::net::{Network, NetworkRecord};
 
 impl Images {
     /// Adds the settings that earlier releases did not cache. The image can run without its volumes, but not without a health check
     /// that the deployment selects.
-    pub(super) async fn complete(&self, workload: &Workload, mut root: RootImage) -> Result<RootImage, RuntimeError> {
+    pub(crate) async fn complete(&self, workload: &Workload, mut root: RootImage) -> Result<RootImage, RuntimeError> {
         let image = &workload.spec.image;
         let needs_check = root.check.is_none() && workload.spec.health_checks.iter().any(|check| check.kind == Probe::Image);
         if root.volumes.is_some() && !needs_check {
@@ -46,4 +49,21 @@ impl Images {
         let manifest = remote.fetch_manifest(SHORT_REGISTRY_TIMEOUT).await.ok()?;
         ImageConfig::parse(&manifest.config).ok().map(|config| (config.run.volumes(), config.run.check()))
     }
+}
+
+impl Network {
+    /// Moves the forwarding that an earlier release has enabled to the shared record.
+    pub(crate) async fn hand_over_forwarding(&self, record: &mut Option<NetworkRecord>) -> io::Result<()> {
+        let Some(NetworkRecord { range, switched_on: Some(interfaces) }) = record.clone() else { return Ok(()) };
+        self.forwarding.adopt(interfaces).await?;
+        let network = NetworkRecord { range, switched_on: None };
+        self.files.save_network(Some(&network))?;
+        *record = Some(network);
+        Ok(())
+    }
+}
+
+/// Only earlier releases create this chain, so it is only removed.
+pub(crate) fn host_chain(chain: &str) -> String {
+    format!("{chain}-HOST")
 }

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use ring_types::Timestamp;
 
-use super::Tx;
-use super::secret_values::CHANGED_LABEL;
+use crate::apply::Tx;
+use crate::apply::secret_values::CHANGED_LABEL;
 use crate::{ApplyDeployment, ApplySecret, Deployment, RefusalReason, Release, Row, Volume};
 
 impl Tx<'_> {
     /// Versions and releases from older clients have no pins. They get the current value, if they were applied with it.
-    pub(super) fn pin_earlier_readers(&mut self, request: &ApplySecret, requests: &[ApplyDeployment]) {
+    pub(crate) fn pin_earlier_readers(&mut self, request: &ApplySecret, requests: &[ApplyDeployment]) {
         let Some(secret) = self.state.secret_named(&request.namespace, &request.name).cloned() else { return };
         let (name, number) = (secret.name.to_string(), secret.history.number);
         let has_value = |version: &&Arc<Deployment>| {
@@ -34,7 +34,7 @@ impl Tx<'_> {
     }
 
     /// Below cluster version 6, all named volumes of the slots can be created again. If a working node misses data, they stay there.
-    pub(super) fn forget_volume_data(&mut self, deployment: &Deployment, slots: &[u32]) -> Result<(), RefusalReason> {
+    pub(crate) fn forget_volume_data(&mut self, deployment: &Deployment, slots: &[u32]) -> Result<(), RefusalReason> {
         let mut volumes = BTreeMap::new();
         for slot in slots {
             for volume in self.state.slot_volumes(deployment, *slot) {
