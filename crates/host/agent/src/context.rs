@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use ring_runtime::{ClusterAttachment, ClusterNetwork, Runtime, RuntimeError, RuntimeErrorKind};
+use ring_runtime::{ClusterAttachment, ClusterNetwork, Runtime, RuntimeError};
 use ring_types::{ClusterVersion, Feature, InstanceId, NodeId, RuntimeKind, StartFailure};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -86,7 +86,7 @@ impl Context {
 
     /// Waits until the cluster network of this host is ready for an instance.
     pub(crate) async fn attach(&self, instance: InstanceId, address: Ipv4Addr) -> Result<ClusterAttachment, RuntimeError> {
-        let missing = || RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Network), NO_NETWORK);
+        let missing = || RuntimeError::start(StartFailure::Network, NO_NETWORK);
         self.network.as_ref().ok_or_else(missing)?.attach(instance, address).await
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use ring_daemon::{Feed, Watchdog};
-use ring_runtime::{ClusterAttachment, ClusterNetwork, RuntimeError, RuntimeErrorKind};
+use ring_runtime::{ClusterAttachment, ClusterNetwork, RuntimeError};
 use ring_types::network::{CheckTargets, NetworkUpdate, NetworkView, NodeNetwork, PathResult, TunnelStatus, node_address};
 use ring_types::{InstanceId, StartFailure};
 use rustix::process::Signal;
@@ -154,7 +154,7 @@ impl ClusterNetwork for NetworkClient {
             self.shared.call::<Attached>(Request::Attach { instance, address }, ATTACH_TIMEOUT, Some(&self.attaching)).await;
         let Attached { local, mtu, is_process } = reply.map_err(|reason| {
             let message = format!("cannot attach the address {address} to the cluster network: {reason}");
-            RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Network), message)
+            RuntimeError::start(StartFailure::Network, message)
         })?;
         Ok(ClusterAttachment {
             address,

@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use async_trait::async_trait;
-use ring_runtime::{ClusterAttachment, ClusterNetwork, RuntimeError, RuntimeErrorKind};
+use ring_runtime::{ClusterAttachment, ClusterNetwork, RuntimeError};
 use ring_types::network::{CheckTargets, NetworkUpdate, NodeNetwork, PathResult, TunnelStatus};
 use ring_types::{InstanceId, StartFailure};
 
@@ -24,7 +24,7 @@ impl ClusterNetwork for Unavailable {
     fn update(&self, _: NetworkUpdate) {}
 
     async fn attach(&self, _: InstanceId, _: Ipv4Addr) -> Result<ClusterAttachment, RuntimeError> {
-        Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Network), &self.0))
+        Err(RuntimeError::start(StartFailure::Network, &self.0))
     }
 
     async fn status(&self, _: bool) -> Result<TunnelStatus, String> {

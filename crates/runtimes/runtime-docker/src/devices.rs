@@ -5,7 +5,7 @@ mod nvidia;
 use std::path::Path;
 
 use bollard::models::{DeviceMapping, DeviceRequest, HostConfig};
-use ring_runtime::{GpuKind, RuntimeError, RuntimeErrorKind, Workload};
+use ring_runtime::{GpuKind, RuntimeError, Workload};
 use ring_types::StartFailure;
 
 use crate::config::Engine;
@@ -115,7 +115,7 @@ fn missing(message: &str) -> RuntimeError {
 }
 
 fn failure(message: String) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Create), message)
+    RuntimeError::start(StartFailure::Create, message)
 }
 
 #[cfg(test)]

@@ -267,7 +267,7 @@ impl Runtime for DockerRuntime {
         if self.containers.config.is_external_volume(&volume.namespace, volume.name.as_str()) {
             let message =
                 format!("the volume is in external_volumes; delete its data with `{} volume rm {}`", self.kind(), volume.name);
-            return Err(RuntimeError::new(RuntimeErrorKind::Other, message));
+            return Err(RuntimeError::other(message));
         }
         volumes::delete(&self.containers.client, volume).await
     }

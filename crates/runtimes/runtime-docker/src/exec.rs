@@ -130,7 +130,7 @@ fn failed(containers: &Containers, instance: InstanceId, error: &Error) -> Runti
 }
 
 fn exec_error(instance: InstanceId, what: &str) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Other, format!("cannot run a command in instance {instance}: {what}"))
+    RuntimeError::other(format!("cannot run a command in instance {instance}: {what}"))
 }
 
 fn resize_when_started(client: Arc<Client>, subject: Subject, size: TerminalSize, limit: Duration) {

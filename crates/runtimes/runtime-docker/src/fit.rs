@@ -40,7 +40,7 @@ pub(crate) async fn fit(
             command => command,
         };
         let message = "`entrypoint` is empty, and the image has no command: set `command`";
-        body.entrypoint = Some(command.ok_or_else(|| RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Create), message))?);
+        body.entrypoint = Some(command.ok_or_else(|| RuntimeError::start(StartFailure::Create, message))?);
     }
     Ok(body)
 }

@@ -162,7 +162,7 @@ impl Images<'_> {
     async fn after_pull(self, image: &str, digest: Option<String>) -> Result<LocalImage, RuntimeError> {
         let not_found = || {
             let message = format!("image '{image}' was removed from this host after the pull");
-            RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImagePull), message)
+            RuntimeError::start(StartFailure::ImagePull, message)
         };
         let found = self.local_image(image).await?.ok_or_else(not_found)?;
         if found.origin == ImageOrigin::Host {

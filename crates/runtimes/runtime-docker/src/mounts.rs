@@ -13,7 +13,7 @@ use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 use bollard::models::{HostConfig, Mount, MountType, MountVolumeOptions, VolumeCreateRequest};
-use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload, file_mode};
+use ring_runtime::{RuntimeError, Workload, file_mode};
 use ring_types::{MountSpec, Name, Permission, Specification, StartFailure, VolumeDriver, VolumeKind};
 use sha2::{Digest, Sha256};
 
@@ -89,7 +89,7 @@ fn file(workload: &Workload, volume: &MountSpec, files: &[PathBuf]) -> Result<St
     let found = pairs.find(|(file, _)| file.destination == volume.destination);
     found.map(|(_, path)| path.display().to_string()).ok_or_else(|| {
         let message = format!("{} '{}' for '{}' is missing in the claim", volume.kind, volume.source, volume.destination);
-        RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Config), message)
+        RuntimeError::start(StartFailure::Config, message)
     })
 }
 
@@ -185,7 +185,7 @@ fn request(workload: &Workload, volume: &MountSpec) -> Result<Option<VolumeCreat
 
 fn volume_error(volume: &MountSpec, reason: &str) -> RuntimeError {
     let message = format!("volume '{}' at '{}': {reason}", volume.source, volume.destination);
-    RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message)
+    RuntimeError::start(StartFailure::FileSystem, message)
 }
 
 /// Key for the name of an NFS volume. An engine never changes the options of an existing volume, so other options need another
@@ -232,7 +232,7 @@ fn no_such_path(volume: &MountSpec, host: &str) -> RuntimeError {
         "bind mount of '{}' at '{}': there is no such path on node '{host}'; create it, or list the nodes that have it in placement.nodes",
         volume.source, volume.destination
     );
-    RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message).with_missing_path(&volume.source)
+    RuntimeError::start(StartFailure::FileSystem, message).with_missing_path(&volume.source)
 }
 
 #[cfg(test)]

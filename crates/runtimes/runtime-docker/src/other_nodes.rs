@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 
 use bollard::models::{ContainerSummary, Mount};
-use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
+use ring_runtime::{RuntimeError, Workload};
 use ring_types::StartFailure;
 
 use crate::containers::Containers;
@@ -50,7 +50,7 @@ pub(crate) async fn check_writers(containers: &Containers, workload: &Workload, 
                  `{engine} stop {name}`, or set `shared: true` on a folder that several nodes may write",
                 workload.data.node
             );
-            return Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message));
+            return Err(RuntimeError::start(StartFailure::FileSystem, message));
         }
     }
     Ok(())

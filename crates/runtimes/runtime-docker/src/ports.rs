@@ -3,7 +3,7 @@
 use std::fs;
 
 use bollard::models::{ContainerInspectResponse, ContainerSummary, PortSummaryTypeEnum};
-use ring_runtime::{RuntimeError, RuntimeErrorKind};
+use ring_runtime::RuntimeError;
 use ring_types::{DeploymentId, InstanceId, StartFailure};
 use tokio::task::spawn_blocking;
 
@@ -34,7 +34,7 @@ pub(crate) async fn explain_conflict(containers: &Containers, instance: Instance
         "port {}/{} of the host is already in use{by}; publish another port, or stop the program that uses this one",
         port.port, port.protocol
     );
-    RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Network), message)
+    RuntimeError::start(StartFailure::Network, message)
 }
 
 fn published(container: &ContainerInspectResponse) -> Vec<PublishedPort> {

@@ -142,7 +142,7 @@ async fn has_network(containers: &Containers, workload: &Workload) -> Result<boo
 fn file_paths(containers: &Containers, workload: &Workload, count: usize) -> Result<Vec<std::path::PathBuf>, RuntimeError> {
     if count > 0 && !containers.is_local() {
         let message = "configs and secrets can be mounted only when the engine runs on the same host as the agent";
-        return Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Config), message));
+        return Err(RuntimeError::start(StartFailure::Config, message));
     }
     containers.files.paths(workload.instance, count)
 }

@@ -114,7 +114,7 @@ mod tests {
     use std::time::Duration;
 
     use futures::future::{join, join_all, pending};
-    use ring_runtime::{RuntimeError, RuntimeErrorKind};
+    use ring_runtime::RuntimeError;
     use tokio::sync::Notify;
     use tokio::time::timeout;
 
@@ -128,7 +128,7 @@ mod tests {
             move |_| async move {
                 begun.fetch_add(1, Ordering::SeqCst);
                 go.notified().await;
-                Err(PullError { error: RuntimeError::new(RuntimeErrorKind::Other, "no"), by_registry: true })
+                Err(PullError { error: RuntimeError::other("no"), by_registry: true })
             }
         };
         let all = join_all((0..5).map(|_| pulls.join("a".to_owned(), pull())));

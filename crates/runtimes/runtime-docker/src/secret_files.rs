@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use ring_runtime::{MountedFile, RuntimeError, RuntimeErrorKind, private_tmpfs};
+use ring_runtime::{MountedFile, RuntimeError, private_tmpfs};
 use ring_types::{InstanceId, StartFailure};
 use tokio::task::spawn_blocking;
 
@@ -60,7 +60,7 @@ impl SecretFiles {
         match removed {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 let message = format!("cannot remove the files of instance {instance}: {error}");
-                Err(RuntimeError::new(RuntimeErrorKind::Other, message))
+                Err(RuntimeError::other(message))
             }
             _ => Ok(()),
         }
@@ -72,7 +72,7 @@ impl SecretFiles {
 }
 
 fn failed(message: &str) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Config), format!("cannot mount configs and secrets: {message}"))
+    RuntimeError::start(StartFailure::Config, format!("cannot mount configs and secrets: {message}"))
 }
 
 /// Debian mounts `/run` with `noexec`, and Docker keeps this flag for a file from there. Without root, only Podman can clear it.
@@ -98,6 +98,7 @@ fn write(dir: &Path, contents: &[(impl AsRef<[u8]>, u32)]) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ring_runtime::RuntimeErrorKind;
 
     #[tokio::test]
     async fn files_are_created_removed_and_rewritten() {

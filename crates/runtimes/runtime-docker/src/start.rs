@@ -66,7 +66,7 @@ impl Starts {
                 ring_support::lock(&starts.requests).remove(&instance);
                 done
             });
-            let lost = |error| Err(RuntimeError::new(RuntimeErrorKind::Other, format!("the start task failed: {error}")));
+            let lost = |error| Err(RuntimeError::other(format!("the start task failed: {error}")));
             async move { task.await.unwrap_or_else(lost) }.boxed().shared()
         };
         starts.entry(instance).or_insert_with(begin).clone()

@@ -204,7 +204,7 @@ impl Runtime for ProcessRuntime {
         let _held = lock.lock().await;
         if let State::Starting(_) | State::Running(..) = self.shared.observe(instance).await? {
             let message = format!("instance {instance} is running; stop it before you remove it");
-            return Err(RuntimeError::new(RuntimeErrorKind::Other, message));
+            return Err(RuntimeError::other(message));
         }
         self.shared.blocking(move |shared| shared.remove(instance)).await?;
         self.shared.changed(instance);
@@ -381,7 +381,7 @@ fn tempfile_in(root: &std::path::Path) -> io::Result<()> {
 }
 
 fn failure(error: io::Error) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Other, format!("process runtime: {error}"))
+    RuntimeError::other(format!("process runtime: {error}"))
 }
 
 pub(crate) fn not_found(instance: InstanceId) -> RuntimeError {

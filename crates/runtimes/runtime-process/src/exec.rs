@@ -119,7 +119,7 @@ fn environment_of(process: ProcessId) -> BTreeMap<String, String> {
 }
 
 fn failed(instance: InstanceId, what: &str) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Other, format!("cannot run a command in instance {instance}: {what}"))
+    RuntimeError::other(format!("cannot run a command in instance {instance}: {what}"))
 }
 
 /// Both outputs, followed by the exit code. The pipe stays open while the stream is in use, because the shim ends the command
@@ -130,7 +130,7 @@ fn events(
     running: ShimProcess,
     pipe: Arc<Mutex<ChildStdin>>,
 ) -> BoxStream<'static, Result<ExecEvent, RuntimeError>> {
-    let lost = |error: std::io::Error| RuntimeError::new(RuntimeErrorKind::Other, format!("cannot read command output: {error}"));
+    let lost = |error: std::io::Error| RuntimeError::other(format!("cannot read command output: {error}"));
     let out = ReaderStream::new(out).map(move |bytes| bytes.map(ExecEvent::Stdout).map_err(lost));
     let err = ReaderStream::new(err).map(move |bytes| bytes.map(ExecEvent::Stderr).map_err(lost));
     let end = stream::once(async move {
@@ -162,7 +162,7 @@ impl ShimProcess {
         // After the shim is reaped, its process id can belong to another process.
         self.guard.abort();
         let _ = (&mut self.guard).await;
-        let lost = || RuntimeError::new(RuntimeErrorKind::Other, "the exit code of a command is unknown");
+        let lost = || RuntimeError::other("the exit code of a command is unknown");
         let status = self.parent.as_mut().ok_or_else(lost)?.wait().await.map_err(|_| lost())?;
         self.parent = None;
         let signal = std::os::unix::process::ExitStatusExt::signal(&status);
@@ -205,7 +205,7 @@ impl Input {
     async fn send(&mut self, frame: Frame) -> Result<(), RuntimeError> {
         let mut pipe = self.pipe.lock().await;
         let sent = frame::write(&mut *pipe, &frame).await;
-        sent.map_err(|error| RuntimeError::new(RuntimeErrorKind::Other, format!("the command accepts no input: {error}")))
+        sent.map_err(|error| RuntimeError::other(format!("the command accepts no input: {error}")))
     }
 }
 
@@ -214,7 +214,7 @@ impl ExecInput for Input {
     async fn write(&mut self, bytes: Bytes) -> Result<(), RuntimeError> {
         if !self.open {
             let message = "the command accepts no input: its input is closed or was not requested";
-            return Err(RuntimeError::new(RuntimeErrorKind::Other, message));
+            return Err(RuntimeError::other(message));
         }
         let mut rest = bytes;
         while !rest.is_empty() {

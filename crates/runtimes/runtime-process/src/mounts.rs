@@ -10,7 +10,7 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt, chown};
 use std::path::{Component, Path, PathBuf};
 
-use ring_runtime::{AnonymousVolumes, DEFAULT_FILE_MODE, RuntimeError, RuntimeErrorKind, Workload};
+use ring_runtime::{AnonymousVolumes, DEFAULT_FILE_MODE, RuntimeError, Workload};
 use ring_runtime_host::storage::Storage;
 use ring_types::{InstanceId, MountSpec, Name, Permission, StartFailure, VolumeDriver, VolumeKind};
 use rustix::fs::{StatVfsMountFlags, statvfs};
@@ -51,7 +51,7 @@ pub(crate) fn check_rights(workload: &Workload) -> Result<(), RuntimeError> {
     let first = workload.spec.volumes.iter().find(|volume| !is_visible(volume));
     let Some((first, reason)) = first.zip(obstacle()) else { return Ok(()) };
     let message = format!("the mount at '{}' needs a mount namespace, but {reason}; {REMEDY}", first.destination);
-    Err(start_error(StartFailure::FileSystem, message))
+    Err(RuntimeError::start(StartFailure::FileSystem, message))
 }
 
 /// Whether the instance has this path without a mount.
@@ -74,7 +74,7 @@ fn plan_mount(
         VolumeKind::Bind => {
             let source = PathBuf::from(&volume.source);
             if !source.exists() {
-                return Err(start_error(StartFailure::FileSystem, missing(volume)).with_missing_path(&volume.source));
+                return Err(RuntimeError::start(StartFailure::FileSystem, missing(volume)).with_missing_path(&volume.source));
             }
             if is_visible(volume) {
                 return Ok(None);
@@ -104,7 +104,7 @@ fn destination(volume: &MountSpec, dir: &InstanceDir) -> Result<PathBuf, Runtime
     let plain = path.is_absolute() && !path.components().any(|part| part == Component::ParentDir);
     if !plain || dir.path().starts_with(&path) || path.starts_with("/proc") {
         let message = format!("the process runtime cannot mount '{}' over '{}' of the host", volume.source, volume.destination);
-        return Err(start_error(StartFailure::FileSystem, message));
+        return Err(RuntimeError::start(StartFailure::FileSystem, message));
     }
     Ok(path)
 }
@@ -118,13 +118,16 @@ fn volume_path(
 ) -> Result<PathBuf, RuntimeError> {
     if volume.driver == VolumeDriver::Nfs {
         let message = format!("volume '{}' at '{}': the process runtime cannot mount nfs", volume.source, volume.destination);
-        return Err(start_error(StartFailure::FileSystem, message));
+        return Err(RuntimeError::start(StartFailure::FileSystem, message));
     }
     if volume.source.is_empty() {
         return Ok(dir.volume(number));
     }
     let name = Name::new(&volume.source).map_err(|error| {
-        start_error(StartFailure::FileSystem, format!("volume '{}' at '{}': the name {error}", volume.source, volume.destination))
+        RuntimeError::start(
+            StartFailure::FileSystem,
+            format!("volume '{}' at '{}': the name {error}", volume.source, volume.destination),
+        )
     })?;
     Ok(workload.stored_volume(name).dir(volumes))
 }
@@ -132,12 +135,8 @@ fn volume_path(
 fn file(workload: &Workload, volume: &MountSpec) -> Result<usize, RuntimeError> {
     workload.files.iter().position(|file| file.destination == volume.destination).ok_or_else(|| {
         let message = format!("{} '{}' for '{}' is missing in the claim", volume.kind, volume.source, volume.destination);
-        start_error(StartFailure::Config, message)
+        RuntimeError::start(StartFailure::Config, message)
     })
-}
-
-fn start_error(cause: StartFailure, message: String) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Start(cause), message)
 }
 
 /// Creates missing directories of volumes, with the user of the instance as owner. Paths of bind mounts already exist.

@@ -6,7 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt, chown};
 use std::path::Path;
 
 use ring_runtime::priority::Priority;
-use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload, file_mode};
+use ring_runtime::{RuntimeError, Workload, file_mode};
 use ring_support::files::sync_parent;
 use ring_types::StartFailure;
 use rustix::process::Signal;
@@ -19,24 +19,26 @@ use crate::user;
 /// Rejects workloads that cannot run as a process of the host.
 pub(crate) fn check(workload: &Workload) -> Result<(), RuntimeError> {
     if workload.spec.command.is_empty() {
-        return Err(refuse(StartFailure::Create, "the process runtime needs a command, because it has no image with a default"));
+        return Err(RuntimeError::start(
+            StartFailure::Create,
+            "the process runtime needs a command, because it has no image with a default",
+        ));
     }
     if workload.network.as_ref().is_some_and(|attachment| attachment.cgroup.is_none()) {
-        return Err(refuse(StartFailure::Network, "a process in the cluster network needs cgroup v2; mount it on this host"));
+        return Err(RuntimeError::start(
+            StartFailure::Network,
+            "a process in the cluster network needs cgroup v2; mount it on this host",
+        ));
     }
     Ok(())
-}
-
-fn refuse(cause: StartFailure, message: &str) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Start(cause), message)
 }
 
 fn stop_signal(name: &str) -> Result<i32, RuntimeError> {
     ring_types::signal(name).map(|(number, _)| number).filter(|number| Signal::from_named_raw(*number).is_some()).ok_or_else(
         || {
-            refuse(
+            RuntimeError::start(
                 StartFailure::Create,
-                &format!("stop_signal: the process runtime cannot send {name}; choose a standard signal"),
+                format!("stop_signal: the process runtime cannot send {name}; choose a standard signal"),
             )
         },
     )
@@ -44,8 +46,8 @@ fn stop_signal(name: &str) -> Result<i32, RuntimeError> {
 
 pub(crate) fn record(workload: &Workload, mounts: Vec<Mount>) -> Result<Record, RuntimeError> {
     let spec = &workload.spec;
-    let (user, group) =
-        user::resolve(spec).map_err(|error| refuse(StartFailure::Create, &error.message).with_obstacle(error.obstacle))?;
+    let (user, group) = user::resolve(spec)
+        .map_err(|error| RuntimeError::start(StartFailure::Create, error.message).with_obstacle(error.obstacle))?;
     Ok(Record {
         deployment: workload.deployment,
         generation: workload.generation,

@@ -33,7 +33,7 @@ impl Shared {
         // The records have priority over the answer. This inspection also starts to watch a running shim.
         match (answer, self.observe(instance).await?) {
             (Ok(Ok(Some(ShimAnswer::Refused(message)))), State::Created) => {
-                return Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message));
+                return Err(RuntimeError::start(StartFailure::FileSystem, message));
             }
             (Ok(Err(error)), State::Created) => return Err(start_error(instance, &error.to_string())),
             (Ok(Ok(_)), State::Created) => return Err(start_error(instance, "its shim exited before the start")),
@@ -59,7 +59,7 @@ impl Shared {
         let dir = self.dir(instance);
         let contents = self.blocking(move |shared| Ok(shared.secret_files.get(instance))).await?.ok_or_else(|| {
             let message = "the environment was lost in a restart of the host, because it is never stored on disk";
-            RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Config), message)
+            RuntimeError::start(StartFailure::Config, message)
         })?;
         let record = self.blocking(move |_| record::read(&dir.record())).await?;
         Ok(StartOrder {
@@ -98,7 +98,7 @@ impl Shared {
 }
 
 fn start_error(instance: InstanceId, message: &str) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Other, format!("cannot start instance {instance}: {message}"))
+    RuntimeError::other(format!("cannot start instance {instance}: {message}"))
 }
 
 fn unavailable(instance: InstanceId) -> RuntimeError {

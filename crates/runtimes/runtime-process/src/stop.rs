@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ring_runtime::{RuntimeError, RuntimeErrorKind};
+use ring_runtime::RuntimeError;
 use ring_types::{InstanceId, Span};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -37,7 +37,7 @@ impl Shared {
             return Ok(());
         }
         let message = format!("instance {instance} still runs {} seconds after it was killed", KILL_TIMEOUT.as_secs());
-        Err(RuntimeError::new(RuntimeErrorKind::Other, message))
+        Err(RuntimeError::other(message))
     }
 
     /// Sends a signal to all processes of an instance. Returns false when none is running.

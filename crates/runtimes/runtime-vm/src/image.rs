@@ -26,7 +26,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use oci_client::Reference;
 use ring_runtime::registry::{HostClient, ImageOrigin, PullError, explain_missing_image, login, missing_local_image};
-use ring_runtime::{ImageSource, RuntimeError, RuntimeErrorKind, Workload, by_digest};
+use ring_runtime::{ImageSource, RuntimeError, Workload, by_digest};
 use ring_types::{PullPolicy, StartFailure};
 use tempfile::TempDir;
 use tokio::sync::Semaphore;
@@ -117,7 +117,7 @@ impl Images {
             Local::Engine(local_image) => local_image,
         };
         let broken = |error: String| {
-            refuse(StartFailure::ImagePull, format!("image '{image}' in the container engine of this host: {error}"))
+            RuntimeError::start(StartFailure::ImagePull, format!("image '{image}' in the container engine of this host: {error}"))
         };
         // Only one task saves the image. The others wait for its result.
         let _claim = self.cache.lock_image(&local_image.id).await;
@@ -148,7 +148,7 @@ impl Images {
             cached => cached,
         };
         let config = ImageConfig::parse(&stored::fetch_config(source).await?)
-            .map_err(|error| refuse(StartFailure::ImagePull, format!("stored image '{image}': {error}")))?;
+            .map_err(|error| RuntimeError::start(StartFailure::ImagePull, format!("stored image '{image}': {error}")))?;
         let disk = if let Some(root) = cached {
             root.disk
         } else {
@@ -162,7 +162,7 @@ impl Images {
     async fn pull(&self, image: &str, remote: &RemoteImage, limit: Duration) -> Result<RootImage, PullError> {
         let own = |error| PullError { error, by_registry: true };
         let described = remote.fetch_manifest(limit).await?;
-        let broken = |error: String| own(refuse(StartFailure::ImagePull, format!("image '{image}': {error}")));
+        let broken = |error: String| own(RuntimeError::start(StartFailure::ImagePull, format!("image '{image}': {error}")));
         let config = ImageConfig::parse(&described.config).map_err(broken)?;
         let _claim = self.cache.lock_image(&config.digest).await;
         let root = if let Some(root) = self.cache.find(&config.digest, &described.digest) {
@@ -206,7 +206,7 @@ impl Images {
                 layers.len(),
                 config.layers.len()
             );
-            return Err(refuse(StartFailure::ImagePull, message));
+            return Err(RuntimeError::start(StartFailure::ImagePull, message));
         }
         // The semaphore is never closed.
         let _slot = self.slots.acquire().await;
@@ -228,7 +228,10 @@ impl Images {
 
     fn file_system_error(&self, image: &str, error: &io::Error) -> RuntimeError {
         let dir = self.config.dir.display();
-        refuse(StartFailure::FileSystem, format!("image '{image}': cannot create its root file system in {dir}: {error}"))
+        RuntimeError::start(
+            StartFailure::FileSystem,
+            format!("image '{image}': cannot create its root file system in {dir}: {error}"),
+        )
     }
 
     async fn pull_always(&self, workload: &Workload, remote: &RemoteImage, known: bool) -> Result<RootImage, RuntimeError> {
@@ -270,9 +273,9 @@ impl RootfsProvider for Images {
         if let Some(source) = workload.image_source()? {
             return self.load_stored(&workload.spec.image, source).await;
         }
-        let reference: Reference = image
-            .parse()
-            .map_err(|error| refuse(StartFailure::ImageNotFound, format!("image '{image}': invalid image name: {error}")))?;
+        let reference: Reference = image.parse().map_err(|error| {
+            RuntimeError::start(StartFailure::ImageNotFound, format!("image '{image}': invalid image name: {error}"))
+        })?;
         let file = self.config.logins.as_deref();
         let login = login(workload, reference.registry(), HostClient::Docker, file).await?;
         let known = login.is_some();
@@ -295,10 +298,6 @@ impl RootfsProvider for Images {
         };
         self.complete(workload, root).await
     }
-}
-
-pub(crate) fn refuse(cause: StartFailure, message: String) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Start(cause), message)
 }
 
 /// Stops the unpacking when its request is dropped.

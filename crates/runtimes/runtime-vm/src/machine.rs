@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ring_guest::{Exec, GuestStats, ToGuest};
-use ring_runtime::{RuntimeError, RuntimeErrorKind};
+use ring_runtime::RuntimeError;
 use ring_types::{InstanceId, StartFailure};
 use tokio::sync::{mpsc, oneshot, watch as channel};
 
@@ -210,7 +210,7 @@ impl Machine {
 
     fn start_error(&self, cause: StartFailure, message: &str) -> RuntimeError {
         let message = format!("instance {}: {message}", self.instance);
-        RuntimeError::new(RuntimeErrorKind::Start(cause), message)
+        RuntimeError::start(cause, message)
     }
 
     fn now() -> ring_types::Timestamp {

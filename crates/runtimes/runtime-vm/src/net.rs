@@ -369,7 +369,7 @@ fn mac(instance: InstanceId) -> String {
 }
 
 fn other(message: String) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Other, message)
+    RuntimeError::other(message)
 }
 
 fn failed(instance: InstanceId, error: &io::Error) -> RuntimeError {

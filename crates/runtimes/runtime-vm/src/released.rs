@@ -8,7 +8,7 @@ use ring_runtime::{ImageCheck, RuntimeError, Workload};
 use ring_types::{Probe, PullPolicy, StartFailure};
 
 use crate::image::rootfs::RootImage;
-use crate::image::{ImageConfig, Images, RemoteImage, SHORT_REGISTRY_TIMEOUT, refuse};
+use crate::image::{ImageConfig, Images, RemoteImage, SHORT_REGISTRY_TIMEOUT};
 use crate::net::{Network, NetworkRecord};
 
 impl Images {
@@ -27,7 +27,7 @@ impl Images {
             }
         } else if needs_check {
             let message = format!("image '{image}': its health check is not cached, and neither engine nor registry provides it");
-            return Err(refuse(StartFailure::ImagePull, message));
+            return Err(RuntimeError::start(StartFailure::ImagePull, message));
         }
         Ok(root)
     }

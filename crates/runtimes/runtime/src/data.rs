@@ -5,7 +5,7 @@ use std::path::Path;
 
 use ring_types::{MountSpec, Name, Obstacle, StartFailure, VolumeDriver, VolumeId, VolumeKind};
 
-use crate::{RuntimeError, RuntimeErrorKind, Workload};
+use crate::{RuntimeError, Workload};
 
 /// The storage names of writable anonymous volumes, by destination. Only the driver that returned a name can interpret it.
 pub type AnonymousVolumes = BTreeMap<String, String>;
@@ -58,7 +58,7 @@ impl Workload {
              current one with `ring volume adopt {namespace}/{name}`",
             self.data.node
         );
-        RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message).with_obstacle(Obstacle::DataMissing)
+        RuntimeError::start(StartFailure::FileSystem, message).with_obstacle(Obstacle::DataMissing)
     }
 
     /// The error for one of [`ExistingData::slot_volumes`].
@@ -74,6 +74,6 @@ impl Workload {
              `ring start {}/{} --empty`",
             self.data.node, self.spec.namespace, self.spec.name
         );
-        RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message).with_obstacle(Obstacle::DataMissing)
+        RuntimeError::start(StartFailure::FileSystem, message).with_obstacle(Obstacle::DataMissing)
     }
 }

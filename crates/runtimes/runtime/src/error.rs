@@ -48,6 +48,11 @@ impl RuntimeError {
         Self { missing_path: Some(path.to_owned()), ..self }
     }
 
+    /// Creates an error of the kind [`RuntimeErrorKind::Start`].
+    pub fn start(cause: StartFailure, message: impl Into<String>) -> Self {
+        Self::new(RuntimeErrorKind::Start(cause), message)
+    }
+
     /// Creates an error of the kind [`RuntimeErrorKind::Other`].
     pub fn other(message: impl Into<String>) -> Self {
         Self::new(RuntimeErrorKind::Other, message)
@@ -63,7 +68,7 @@ impl RuntimeError {
         if !self.is_full_disk() {
             return self;
         }
-        Self::new(RuntimeErrorKind::Start(StartFailure::FileSystem), format!("the disk of the node is full: {}", self.message))
+        Self::start(StartFailure::FileSystem, format!("the disk of the node is full: {}", self.message))
     }
 
     /// Whether the same operation can be repeated unchanged.

@@ -255,7 +255,7 @@ pub trait Runtime: Send + Sync + 'static {
     /// Runs a command in a running instance. Returns [`RuntimeErrorKind::NotFound`] when the instance is not running.
     async fn exec(&self, instance: InstanceId, request: ExecRequest) -> Result<ExecSession, RuntimeError> {
         let _ = (instance, request);
-        Err(RuntimeError::new(RuntimeErrorKind::Other, format!("the {} runtime cannot run commands in an instance", self.kind())))
+        Err(RuntimeError::other(format!("the {} runtime cannot run commands in an instance", self.kind())))
     }
 
     /// Connects to the input and output of an [attached](ring_types::OneOff::is_attached) instance before its start, so that no
@@ -282,6 +282,6 @@ pub trait Runtime: Send + Sync + 'static {
     /// Resource usage of a running instance. Returns [`RuntimeErrorKind::NotFound`] when the instance is not running.
     async fn stats(&self, instance: InstanceId) -> Result<InstanceStats, RuntimeError> {
         let _ = instance;
-        Err(RuntimeError::new(RuntimeErrorKind::Other, format!("the {} runtime cannot measure instances", self.kind())))
+        Err(RuntimeError::other(format!("the {} runtime cannot measure instances", self.kind())))
     }
 }

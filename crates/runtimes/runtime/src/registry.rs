@@ -58,8 +58,7 @@ impl PullError {
     /// Creates the error for an answer of a registry. `detail` is the message of the registry or its client.
     pub fn new(image: &str, answer: RegistryAnswer, login: Option<&Login>, detail: &str) -> Self {
         if names_full_disk(detail) {
-            let error =
-                RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), format!("image '{image}': {detail}"));
+            let error = RuntimeError::start(StartFailure::FileSystem, format!("image '{image}': {detail}"));
             return Self { error, by_registry: false };
         }
         let message = match answer {
@@ -68,10 +67,7 @@ impl PullError {
             RegistryAnswer::NotFound | RegistryAnswer::Other => format!("image '{image}': {detail}"),
         };
         let cause = if answer == RegistryAnswer::NotFound { StartFailure::ImageNotFound } else { StartFailure::ImagePull };
-        Self {
-            error: RuntimeError::new(RuntimeErrorKind::Start(cause), message),
-            by_registry: answer != RegistryAnswer::Unavailable,
-        }
+        Self { error: RuntimeError::start(cause, message), by_registry: answer != RegistryAnswer::Unavailable }
     }
 
     /// Whether the rejection is final. This requires a login. Without one, a registry gives the same answer for a private image
@@ -105,7 +101,7 @@ impl PullError {
 /// The error for a missing local image with pull policy `Never`.
 pub fn missing_local_image(image: &str) -> RuntimeError {
     let message = format!("image '{image}' is not on this host, and its pull policy is Never");
-    RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImageNotFound), message)
+    RuntimeError::start(StartFailure::ImageNotFound, message)
 }
 
 /// Adds the next step to the error for an image that may exist only on another host.

@@ -8,7 +8,7 @@ use futures::stream::BoxStream;
 use ring_types::image::{Blob, ImageContents, PREFIX};
 use ring_types::{Name, PullProgress, StartFailure};
 
-use crate::{Prepared, RuntimeError, RuntimeErrorKind, Workload};
+use crate::{Prepared, RuntimeError, Workload};
 
 /// The uncompressed bytes of a blob. They are verified only when the stream has ended without an error.
 pub type BlobStream = BoxStream<'static, Result<Bytes, RuntimeError>>;
@@ -46,7 +46,7 @@ impl Workload {
         if self.stored_image.is_none() && is_stored(&self.spec.image) {
             let (image, namespace) = (&self.spec.image, &self.spec.namespace);
             let message = format!("namespace '{namespace}' has no stored image '{image}': upload it with `ring image push`");
-            return Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImageNotFound), message));
+            return Err(RuntimeError::start(StartFailure::ImageNotFound, message));
         }
         Ok(self.stored_image.as_ref())
     }

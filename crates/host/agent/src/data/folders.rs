@@ -10,7 +10,7 @@ use std::path::Path;
 use std::time::SystemTime;
 use std::{fs, io};
 
-use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload, now};
+use ring_runtime::{RuntimeError, Workload, now};
 use ring_types::{DeploymentId, Kind, MountSpec, Permission, Specification, StartFailure, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -169,10 +169,7 @@ impl Folders {
                 continue;
             }
             if !self.mount_points.is_accepted(&former.mount_point).await {
-                return Err(RuntimeError::new(
-                    RuntimeErrorKind::Start(StartFailure::FileSystem),
-                    other_disk(&former.mount_point),
-                ));
+                return Err(RuntimeError::start(StartFailure::FileSystem, other_disk(&former.mount_point)));
             }
             self.forget_disk(former);
         }
@@ -310,7 +307,7 @@ fn missing_disk(workload: &Workload, volume: &MountSpec, point: &Path, is_used: 
     }
     let node = &workload.data.node;
     let message = format!("the disk of {what} is not mounted at '{point}' on node '{node}': mount it; {acceptance}");
-    RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message)
+    RuntimeError::start(StartFailure::FileSystem, message)
 }
 
 fn other_disk(point: &Path) -> String {
@@ -324,7 +321,7 @@ fn replaced_input(workload: &Workload, volume: &MountSpec) -> RuntimeError {
         describe(volume),
         workload.data.node
     );
-    RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message)
+    RuntimeError::start(StartFailure::FileSystem, message)
 }
 
 fn key(spec: &Specification, slot: u32, volume: &MountSpec) -> String {
@@ -345,7 +342,7 @@ fn unreadable(workload: &Workload, volume: &MountSpec, error: &io::Error) -> Run
     }
     let message =
         format!("cannot read {} on node '{}': {error}; check the mounts of the node", describe(volume), workload.data.node);
-    RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message)
+    RuntimeError::start(StartFailure::FileSystem, message)
 }
 
 fn read(path: &Path) -> io::Result<Folder> {

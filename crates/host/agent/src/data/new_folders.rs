@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Component, Path};
 
 use ring_folder_copy::upload::{MountPoint, create_mount_points};
-use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
+use ring_runtime::{RuntimeError, Workload};
 use ring_types::{StartFailure, VolumeKind};
 
 use crate::context::Context;
@@ -21,7 +21,7 @@ pub(crate) async fn create_folders(context: &Context, workload: &Workload) -> Re
                     "bind mount of '{}' at '{}': {cause}; create the folder on the node",
                     mount.source, mount.destination
                 );
-                RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message)
+                RuntimeError::start(StartFailure::FileSystem, message)
             })?;
         }
     }

@@ -14,7 +14,7 @@ pub(crate) mod volume;
 
 use std::path::{Path, PathBuf};
 
-use ring_runtime::{RuntimeError, RuntimeErrorKind};
+use ring_runtime::RuntimeError;
 use ring_support::locks::RwLocks;
 use ring_types::{MountSpec, Specification, StartFailure, Upload};
 
@@ -58,5 +58,5 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
 fn failed(mount: &MountSpec, cause: impl std::fmt::Display) -> RuntimeError {
     let volume = if mount.source.is_empty() { String::new() } else { format!(" to volume '{}'", mount.source) };
     let message = format!("upload{volume} at '{}': {cause}", mount.destination);
-    RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message).explain_full_disk()
+    RuntimeError::start(StartFailure::FileSystem, message).explain_full_disk()
 }

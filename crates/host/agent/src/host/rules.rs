@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
+use ring_runtime::{RuntimeError, Workload};
 use ring_types::{HostPaths, RuntimeKind, RuntimeReport, Specification, StartFailure, VolumeKind};
 
 use crate::host::gpus::Gpus;
@@ -28,7 +28,7 @@ impl HostRules {
     /// Returns the workload with resolved links in its host paths, or the reason why it cannot start.
     pub(crate) async fn check_workload(&self, workload: Workload, resolver: &PathResolver) -> Result<Workload, RuntimeError> {
         if let Some(reason) = self.disabled_runtimes.get(&workload.spec.runtime) {
-            return Err(refuse(StartFailure::Config, reason));
+            return Err(RuntimeError::start(StartFailure::Config, reason));
         }
         self.check_capabilities(&workload.spec)?;
         self.check_gpus(&workload.gpus)?;
@@ -56,14 +56,14 @@ impl HostRules {
             "{field}: this node does not allow the capability {name}; change the field, or add {name} to \
              server.security.allowed_capabilities of the node"
         );
-        Err(refuse(StartFailure::Config, message))
+        Err(RuntimeError::start(StartFailure::Config, message))
     }
 
     /// An id can be a device path, so the node accepts only its own ids.
     fn check_gpus(&self, assigned: &[String]) -> Result<(), RuntimeError> {
         let Some(id) = assigned.iter().find(|id| !self.gpus.ids().contains(id)) else { return Ok(()) };
         let message = format!("gpus: this node does not offer the GPU '{id}'; check server.agent.gpus of the node");
-        Err(refuse(StartFailure::Create, message))
+        Err(RuntimeError::start(StartFailure::Create, message))
     }
 
     /// Marks a disabled runtime as unusable, so that the planner places nothing there.
@@ -85,7 +85,7 @@ async fn resolve_paths(
             volume.source = resolve(&field, &volume.source, allowed, resolver).await?;
         }
         if let Some(export) = volume.export().filter(|export| !allowed.allow(export)) {
-            return Err(refuse(StartFailure::Config, path_not_allowed(&field, export, "")));
+            return Err(RuntimeError::start(StartFailure::Config, path_not_allowed(&field, export, "")));
         }
     }
     if let Some(options) = &mut spec.container {
@@ -103,31 +103,27 @@ async fn resolve_paths(
 /// Resolves all links. The instance receives the resolved path, so that later changes of a link have no effect.
 async fn resolve(field: &str, path: &str, allowed: &HostPaths, resolver: &PathResolver) -> Result<String, RuntimeError> {
     let real = resolver.resolve(Path::new(path)).await.map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => refuse(
+        io::ErrorKind::NotFound => RuntimeError::start(
             StartFailure::Config,
             format!(
                 "{field}: there is no path '{path}' on this node; create it, or list the nodes that have it in placement.nodes"
             ),
         )
         .with_missing_path(path),
-        io::ErrorKind::TimedOut => refuse(
+        io::ErrorKind::TimedOut => RuntimeError::start(
             StartFailure::FileSystem,
             format!("{field}: cannot resolve '{path}' on this node: {error}; check the mounts of the node"),
         ),
-        _ => refuse(StartFailure::Config, format!("{field}: cannot resolve '{path}' on this node: {error}")),
+        _ => RuntimeError::start(StartFailure::Config, format!("{field}: cannot resolve '{path}' on this node: {error}")),
     })?;
     let Some(real) = real.to_str() else {
-        return Err(refuse(StartFailure::Config, format!("{field}: '{path}' leads to a name that is not UTF-8")));
+        return Err(RuntimeError::start(StartFailure::Config, format!("{field}: '{path}' leads to a name that is not UTF-8")));
     };
     if allowed.allow(real) {
         return Ok(real.to_owned());
     }
     let leads = if real == path { String::new() } else { format!(", which leads to '{real}'") };
-    Err(refuse(StartFailure::Config, path_not_allowed(field, path, &leads)))
-}
-
-fn refuse(cause: StartFailure, message: impl Into<String>) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Start(cause), message)
+    Err(RuntimeError::start(StartFailure::Config, path_not_allowed(field, path, &leads)))
 }
 
 fn path_not_allowed(field: &str, path: &str, leads: &str) -> String {
@@ -139,6 +135,7 @@ fn path_not_allowed(field: &str, path: &str, leads: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use ring_runtime::RuntimeErrorKind;
     use std::os::unix::fs::symlink;
 
     use ring_types::{ContainerOptions, Device, Kind, MountSpec, Name, Permission, VolumeDriver};

@@ -64,7 +64,7 @@ impl Input {
 }
 
 fn ended(reason: &str) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Other, format!("the command accepts no input: {reason}"))
+    RuntimeError::other(format!("the command accepts no input: {reason}"))
 }
 
 #[async_trait]

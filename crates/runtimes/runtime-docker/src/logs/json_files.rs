@@ -13,7 +13,7 @@ use bollard::errors::Error;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
-use ring_runtime::{LogLine, LogSource, RuntimeError, RuntimeErrorKind};
+use ring_runtime::{LogLine, LogSource, RuntimeError};
 use ring_types::{InstanceId, Timestamp};
 use serde::Deserialize;
 use tokio::task::spawn_blocking;
@@ -73,7 +73,7 @@ async fn open(containers: &Containers, instance: InstanceId) -> Option<Files> {
 fn read(files: Files, instance: InstanceId) -> BoxStream<'static, Result<LogLine, RuntimeError>> {
     let batches = stream::try_unfold(files, move |mut files| async move {
         let read = spawn_blocking(move || files.next_batch().map(|batch| batch.map(|batch| (batch, files)))).await;
-        let failed = |error| RuntimeError::new(RuntimeErrorKind::Other, format!("log of instance {instance} failed: {error}"));
+        let failed = |error| RuntimeError::other(format!("log of instance {instance} failed: {error}"));
         read.map_err(io::Error::other).flatten().map_err(failed)
     });
     batches.map_ok(|batch| stream::iter(batch).map(Ok)).try_flatten().boxed()

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_runtime::MountedFile;
+use ring_runtime::{MountedFile, RuntimeErrorKind};
 
 use super::*;
 use crate::create::tests::workload;

@@ -70,7 +70,7 @@ pub(crate) async fn before_start(containers: &Containers, instance: InstanceId, 
     prefer_cluster(container, name).await.map_err(|error| {
         let message =
             format!("network '{name}': cannot set route and name servers: {error}; check that the host has `nsenter` and `ip`");
-        RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Network), message)
+        RuntimeError::start(StartFailure::Network, message)
     })
 }
 

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use futures::stream::{self, BoxStream, StreamExt};
-use ring_runtime::{LogLine, LogRequest, RuntimeError, RuntimeErrorKind};
+use ring_runtime::{LogLine, LogRequest, RuntimeError};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::stored::StoredLines;
@@ -36,7 +36,7 @@ where
     let changes = request.follow.then(|| if watch.is_some() { DirWatch::new(dirs) } else { DirWatch::polling() });
     let follower = Follower { dir: dir.to_owned(), request, stored: None, changes, _watch: watch, ended, last: false };
     stream::try_unfold(follower, |mut follower| async move {
-        let line = follower.next().await.map_err(|error| RuntimeError::new(RuntimeErrorKind::Other, error.to_string()))?;
+        let line = follower.next().await.map_err(|error| RuntimeError::other(error.to_string()))?;
         Ok(line.map(|line| (line, follower)))
     })
     .boxed()

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use ring_guest::{EXEC_WINDOW, Exec, MAX_CHUNK, Source, TerminalSize as GuestSize, ToGuest, ToHost};
-use ring_runtime::{ExecEvent, ExecInput, ExecRequest, ExecSession, RuntimeError, RuntimeErrorKind, TerminalSize};
+use ring_runtime::{ExecEvent, ExecInput, ExecRequest, ExecSession, RuntimeError, TerminalSize};
 use tokio::sync::{Semaphore, mpsc};
 
 use crate::machine::MachineRequest;
@@ -113,7 +113,7 @@ fn size(size: TerminalSize) -> GuestSize {
 }
 
 fn exec_error(what: &str) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Other, format!("command in an instance: {what}"))
+    RuntimeError::other(format!("command in an instance: {what}"))
 }
 
 /// Creates the session of a requested command. `requests` sends requests to its machine.

@@ -36,7 +36,7 @@ pub(crate) async fn exec(
 ) -> Result<ExecSession, RuntimeError> {
     let refuse = |what: &str| {
         let message = format!("command in instance {instance}: {what}");
-        RuntimeError::new(RuntimeErrorKind::Other, message)
+        RuntimeError::other(message)
     };
     if matches!(record.boot, BootSource::Disk(_)) {
         return Err(refuse("disk images do not support exec; use an OCI image, or SSH"));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ring_guest::{SecretFile, ToGuest, Volumes, WorkloadSpec};
-use ring_runtime::{RuntimeError, RuntimeErrorKind, file_mode};
+use ring_runtime::{RuntimeError, file_mode};
 use ring_types::{InstanceId, MountSpec, Permission, StartFailure, UserConfig, VolumeKind};
 
 use crate::image::rootfs::RootImage;
@@ -22,14 +22,14 @@ pub(crate) fn workload_spec(
 ) -> Result<WorkloadSpec, RuntimeError> {
     let BootSource::Image(image) = &record.boot else {
         let message = "disk images have no workload specification";
-        return Err(RuntimeError::new(RuntimeErrorKind::Other, message));
+        return Err(RuntimeError::other(message));
     };
     let contents = secrets.ok_or_else(secrets_lost)?;
     let process = &record.spec.process;
     let argv = argv(image, process.entrypoint.as_deref(), &record.spec.command);
     if argv.is_empty() {
         let message = format!("image '{}' has no command: set `command` in the deployment", record.spec.image);
-        return Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Create), message));
+        return Err(RuntimeError::start(StartFailure::Create, message));
     }
     Ok(WorkloadSpec {
         argv,
@@ -61,7 +61,7 @@ pub(crate) fn message(record: &InstanceRecord, mut workload: WorkloadSpec) -> To
 /// Error if the secrets of a prepared instance are missing, after a restart of the host or without a tmpfs.
 pub(crate) fn secrets_lost() -> RuntimeError {
     let message = "the environment is lost: it is only in memory, and the host was restarted before the start";
-    RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Config), message)
+    RuntimeError::start(StartFailure::Config, message)
 }
 
 /// Combines the entry point with its arguments, like a container engine. The default arguments of the image do not apply to

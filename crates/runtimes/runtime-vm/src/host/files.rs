@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
-use ring_runtime::{RuntimeError, RuntimeErrorKind};
+use ring_runtime::RuntimeError;
 use ring_support::files::missing_ok;
 
 /// Runs file operations on a thread for blocking work.
@@ -14,7 +14,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
 ) -> Result<T, RuntimeError> {
     let done = tokio::task::spawn_blocking(work).await;
     done.unwrap_or_else(|error| Err(io::Error::other(error)))
-        .map_err(|error| RuntimeError::new(RuntimeErrorKind::Other, format!("micro-VM runtime: {error}")))
+        .map_err(|error| RuntimeError::other(format!("micro-VM runtime: {error}")))
 }
 
 /// Creates a directory that only the agent can access. Keeps an existing one.

@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 use std::sync::Mutex;
 
-use ring_runtime::{RuntimeError, RuntimeErrorKind};
+use ring_runtime::RuntimeError;
 use ring_support::lock;
 use ring_types::{Cpu, InstanceId, Memory, Resources, StartFailure};
 
@@ -39,7 +39,7 @@ pub(crate) fn check_capacity(host: HostResources, (cpus, memory): (u32, Memory))
 }
 
 fn refuse(message: String) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Create), message)
+    RuntimeError::start(StartFailure::Create, message)
 }
 
 /// Memory of the guests on this host.

@@ -9,8 +9,8 @@ use oci_client::errors::{OciDistributionError, OciErrorCode};
 use oci_client::manifest::OciDescriptor;
 use oci_client::secrets::RegistryAuth;
 use oci_client::{Client, Reference, RegistryOperation};
+use ring_runtime::RuntimeError;
 use ring_runtime::registry::{Login, LoginSecret, PullError, login_message};
-use ring_runtime::{RuntimeError, RuntimeErrorKind};
 use ring_types::{StartFailure, with_causes};
 use tokio::fs::File;
 use tokio::io::AsyncWriteExt;
@@ -65,7 +65,7 @@ impl RemoteImage {
                 let alternative = "which micro-VMs do not support; log in with a user name and a password";
                 let message =
                     format!("image '{image}': use_host_auth: the login for '{server}' is an identity token, {alternative}");
-                return Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImagePull), message));
+                return Err(RuntimeError::start(StartFailure::ImagePull, message));
             }
         };
         let mut plain = plain.to_vec();
@@ -86,7 +86,7 @@ impl RemoteImage {
                 "image '{image}': cannot connect to registries: {text}; install the public certificate authorities \
                  (Debian package ca-certificates)"
             );
-            RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImagePull), message)
+            RuntimeError::start(StartFailure::ImagePull, message)
         })?;
         Ok(Self { image: image.to_owned(), client, reference, login, auth, scheme })
     }
@@ -105,10 +105,7 @@ impl RemoteImage {
         };
         timeout(limit, request_future).await.unwrap_or_else(|_| {
             let message = format!("image '{}': no reply from its registry for {} seconds", self.image, limit.as_secs());
-            Err(PullError {
-                error: RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImagePull), message),
-                by_registry: false,
-            })
+            Err(PullError { error: RuntimeError::start(StartFailure::ImagePull, message), by_registry: false })
         })
     }
 
@@ -179,12 +176,12 @@ impl RemoteImage {
 
     fn io_error(&self, error: &std::io::Error) -> PullError {
         let message = format!("image '{}': {error}", self.image);
-        PullError { error: RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImagePull), message), by_registry: false }
+        PullError { error: RuntimeError::start(StartFailure::ImagePull, message), by_registry: false }
     }
 
     fn invalid_image(&self, reason: &str) -> PullError {
         let message = format!("image '{}': {reason}", self.image);
-        PullError { error: RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImagePull), message), by_registry: true }
+        PullError { error: RuntimeError::start(StartFailure::ImagePull, message), by_registry: true }
     }
 
     fn registry_error(&self, error: &OciDistributionError) -> PullError {
@@ -202,7 +199,7 @@ impl RemoteImage {
         };
         let cause = if answer == ReplyKind::NotFound { StartFailure::ImageNotFound } else { StartFailure::ImagePull };
         let by_registry = answer != ReplyKind::Unavailable;
-        PullError { error: RuntimeError::new(RuntimeErrorKind::Start(cause), message), by_registry }
+        PullError { error: RuntimeError::start(cause, message), by_registry }
     }
 }
 

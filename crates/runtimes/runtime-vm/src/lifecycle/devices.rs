@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ring_guest::{Address, Network as GuestNetwork};
-use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
+use ring_runtime::{RuntimeError, Workload};
 use ring_types::{InstanceId, NetworkMode, StartFailure};
 
 use crate::config::VmConfig;
@@ -52,12 +52,12 @@ impl DeviceManager {
     pub(crate) fn check(&self, workload: &Workload) -> Result<(), RuntimeError> {
         if workload.spec.network == NetworkMode::Host {
             let message = "network.mode: micro-VMs cannot use the network of the host; remove this field, or use another runtime";
-            return Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Network), message));
+            return Err(RuntimeError::start(StartFailure::Network, message));
         }
         if self.network.is_none() && !workload.spec.ports.is_empty() {
             let key = "server.runtime.cloud_hypervisor.network.enabled";
             let message = format!("ports: the guests of this node have no network; remove the ports, or set {key} on the node");
-            return Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Network), message));
+            return Err(RuntimeError::start(StartFailure::Network, message));
         }
         let dir = self.instances.dir(workload.instance);
         shares::check(&self.shares, share_dirs(&dir), workload.instance, &workload.spec)

@@ -103,11 +103,11 @@ fn check_files(workload: &Workload) -> Result<(), RuntimeError> {
     for volume in files {
         if volume.mode.is_some() && workload.spec.image.starts_with(DISK_IMAGE_PREFIX) {
             let message = format!("{} '{}': disk images do not support `mode`; remove it", volume.kind, volume.source);
-            return Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Config), message));
+            return Err(RuntimeError::start(StartFailure::Config, message));
         }
         if !workload.files.iter().any(|file| file.destination == volume.destination) {
             let message = format!("{} '{}' for '{}' is missing in the claim", volume.kind, volume.source, volume.destination);
-            return Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Config), message));
+            return Err(RuntimeError::start(StartFailure::Config, message));
         }
     }
     Ok(())

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ring_runtime::{RuntimeError, RuntimeErrorKind, remove_all};
+use ring_runtime::{RuntimeError, remove_all};
 use ring_runtime_host::proc;
 use ring_types::InstanceId;
 
@@ -60,7 +60,7 @@ impl VmResources {
             && !vmm::terminate(vmm.process, &self.api(instance)).await
         {
             let message = format!("cannot end the VMM of instance {instance} (process {})", vmm.process.pid);
-            return Err(RuntimeError::new(RuntimeErrorKind::Other, message));
+            return Err(RuntimeError::other(message));
         }
         Ok(())
     }

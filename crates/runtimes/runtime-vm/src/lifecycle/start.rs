@@ -227,9 +227,9 @@ impl Starter {
     pub(crate) async fn open_log(&self, instance: InstanceId, boot: &BootSource) -> Result<LogFile, RuntimeError> {
         // The output of a disk image is its serial console.
         let ends = if matches!(boot, BootSource::Disk(_)) { LineEnding::CrLf } else { LineEnding::Lf };
-        LogFile::open(&self.instances.dir(instance), ends).await.map_err(|error| {
-            RuntimeError::new(RuntimeErrorKind::Other, format!("cannot open the log of instance {instance}: {error}"))
-        })
+        LogFile::open(&self.instances.dir(instance), ends)
+            .await
+            .map_err(|error| RuntimeError::other(format!("cannot open the log of instance {instance}: {error}")))
     }
 
     /// If the VMM keeps running after a power-off, ring can distinguish a shutdown from a killed VMM. Versions before 52 do not
@@ -241,16 +241,14 @@ impl Starter {
 }
 
 pub(crate) fn start_error(instance: InstanceId, cause: StartFailure, message: &str) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Start(cause), format!("instance {instance}: {message}"))
+    RuntimeError::start(cause, format!("instance {instance}: {message}"))
 }
 
 /// A rejected request would fail again. After a timeout, a retry can succeed.
 fn api_error(instance: InstanceId, error: &VmmApiError, detail: &str) -> RuntimeError {
     let message = format!("instance {instance}: {error}{detail}");
     match error {
-        VmmApiError::Refused { .. } | VmmApiError::InvalidReply { .. } => {
-            RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Create), message)
-        }
+        VmmApiError::Refused { .. } | VmmApiError::InvalidReply { .. } => RuntimeError::start(StartFailure::Create, message),
         VmmApiError::Unreachable { .. } | VmmApiError::TimedOut { .. } => {
             RuntimeError::new(RuntimeErrorKind::Unavailable, message)
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ring_guest::ToGuest;
-use ring_runtime::{RuntimeError, RuntimeErrorKind};
+use ring_runtime::RuntimeError;
 use ring_types::{InstanceId, Span};
 use tokio::time::timeout;
 
@@ -50,7 +50,7 @@ pub(crate) async fn stop(
         return Ok(());
     }
     let message = format!("the VM of instance {instance} was not removed within {} seconds", REMOVAL_TIMEOUT.as_secs());
-    Err(RuntimeError::new(RuntimeErrorKind::Other, message))
+    Err(RuntimeError::other(message))
 }
 
 async fn stop_gracefully(
@@ -112,5 +112,5 @@ pub(crate) async fn remove(
 
 fn still_running(instance: InstanceId) -> RuntimeError {
     let message = format!("instance {instance} is running; stop it first");
-    RuntimeError::new(RuntimeErrorKind::Other, message)
+    RuntimeError::other(message)
 }

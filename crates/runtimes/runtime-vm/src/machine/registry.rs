@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::stream::BoxStream;
-use ring_runtime::{Hint, RuntimeError, RuntimeErrorKind};
+use ring_runtime::{Hint, RuntimeError};
 use ring_runtime_host::hints::Hints;
 use ring_support::lock;
 use ring_types::InstanceId;
@@ -54,7 +54,7 @@ impl Machines {
     ) -> Result<(Machine, MachineHandle), RuntimeError> {
         Machine::new(self, instance, records, start_records, log_file).map_err(|error| {
             let message = format!("cannot listen for the guest of instance {instance}: {error}");
-            RuntimeError::new(RuntimeErrorKind::Other, message)
+            RuntimeError::other(message)
         })
     }
 

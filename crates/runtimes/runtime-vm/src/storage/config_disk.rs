@@ -91,7 +91,7 @@ impl ConfigDisks {
         match tokio::fs::remove_file(&path).await {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 let message = format!("configuration disk of instance {instance}: cannot delete {}: {error}", path.display());
-                Err(RuntimeError::new(RuntimeErrorKind::Other, message))
+                Err(RuntimeError::other(message))
             }
             _ => Ok(()),
         }

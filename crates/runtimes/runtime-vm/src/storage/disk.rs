@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;
 
-use ring_runtime::{RuntimeError, RuntimeErrorKind};
+use ring_runtime::RuntimeError;
 use ring_support::files::NewFile;
 use ring_types::StartFailure;
 use rustix::fs::{SeekFrom, ioctl_ficlone, seek};
@@ -20,7 +20,7 @@ pub(crate) fn check(image: &Path) -> Result<(), RuntimeError> {
         let host = rustix::system::uname();
         let node = host.nodename().to_string_lossy().into_owned();
         let message = format!("image '{}' on node '{node}': {reason}", image.display());
-        Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImageNotFound), message))
+        Err(RuntimeError::start(StartFailure::ImageNotFound, message))
     };
     match std::fs::metadata(image) {
         Ok(found) if found.is_file() && found.len() > 0 => Ok(()),

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
+use ring_runtime::{RuntimeError, Workload};
 use ring_types::{Kind, MountSpec, Permission, StartFailure, VolumeDriver, VolumeKind};
 use serde::{Deserialize, Serialize};
 
@@ -49,7 +49,7 @@ impl ImageVolumes {
         let paths = destinations.join(", ");
         if config.program.is_some() || destinations.iter().any(|path| workload.slot_volume(path).is_some()) {
             let message = format!("cannot mount the VOLUME {paths} of image '{name}': {reason}");
-            return Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message));
+            return Err(RuntimeError::start(StartFailure::FileSystem, message));
         }
         Ok(without_volumes(format!(
             "the VOLUME {paths} of image '{name}' is in the memory of the guest, so a restart loses its files: {reason}"

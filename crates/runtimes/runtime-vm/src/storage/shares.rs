@@ -185,9 +185,9 @@ pub(crate) async fn check_host(config: &SharesConfig) -> Result<(), String> {
 
 /// Stops all `virtiofsd` processes of an instance, and deletes their sockets and records. Succeeds if there are none.
 pub async fn stop(places: ShareDirs<'_>, instance: InstanceId) -> Result<(), RuntimeError> {
-    daemon::stop_all(places).await.map_err(|error| {
-        RuntimeError::new(RuntimeErrorKind::Other, format!("cannot remove the shares of instance {instance}: {error}"))
-    })
+    daemon::stop_all(places)
+        .await
+        .map_err(|error| RuntimeError::other(format!("cannot remove the shares of instance {instance}: {error}")))
 }
 
 /// Returns the shares of an instance with running processes, for a restarted agent.

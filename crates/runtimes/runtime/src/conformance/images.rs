@@ -10,7 +10,7 @@ use ring_types::StartFailure;
 use ring_types::image::{Blob, ImageContents};
 use serde_json::{Value, json};
 
-use crate::{BlobSource, BlobStream, ImageSource, RuntimeError, RuntimeErrorKind};
+use crate::{BlobSource, BlobStream, ImageSource, RuntimeError};
 
 /// One image. It counts the requests for its blobs.
 pub struct MemoryImage {
@@ -54,7 +54,7 @@ impl MemoryImage {
 impl BlobSource for MemoryImage {
     async fn open(&self, blob: &Blob) -> Result<BlobStream, RuntimeError> {
         self.opened.lock().expect("lock").push(blob.clone());
-        let error = self.is_damaged.then(|| Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImagePull), "damaged")));
+        let error = self.is_damaged.then(|| Err(RuntimeError::start(StartFailure::ImagePull, "damaged")));
         Ok(stream::iter([Ok(self.blobs[&blob.digest].clone())].into_iter().chain(error)).boxed())
     }
 }

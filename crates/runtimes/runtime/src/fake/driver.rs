@@ -106,7 +106,7 @@ impl Runtime for FakeRuntime {
         self.enter(FakeCall::Remove(instance))?;
         let mut world = self.world();
         if matches!(world.observed(instance), Observed::Running { .. }) {
-            return Err(RuntimeError::new(RuntimeErrorKind::Other, format!("instance {instance} is running")));
+            return Err(RuntimeError::other(format!("instance {instance} is running")));
         }
         world.instances.remove(&instance);
         drop(world);
@@ -220,7 +220,7 @@ impl Runtime for FakeRuntime {
 
     async fn stats(&self, instance: InstanceId) -> Result<InstanceStats, RuntimeError> {
         let script = self.running(FakeCall::Stats(instance), instance)?;
-        let none = || RuntimeError::new(RuntimeErrorKind::Other, "the script has no resource usage");
+        let none = || RuntimeError::other("the script has no resource usage");
         script.stats.ok_or_else(none)
     }
 }

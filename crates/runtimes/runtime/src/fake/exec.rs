@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 use super::FakeRuntime;
 use super::script::{FakeCall, FakeExec};
-use crate::{ExecEvent, ExecInput, ExecSession, RuntimeError, RuntimeErrorKind, TerminalSize};
+use crate::{ExecEvent, ExecInput, ExecSession, RuntimeError, TerminalSize};
 
 /// Maximum size of one output event.
 const MAX_CHUNK: usize = 5_000;
@@ -24,7 +24,7 @@ pub(super) async fn session(
 ) -> Result<ExecSession, RuntimeError> {
     let (events, input): (Events, Box<dyn ExecInput>) = match behaviour {
         FakeExec::Unsupported => {
-            return Err(RuntimeError::new(RuntimeErrorKind::Other, "the script has no commands"));
+            return Err(RuntimeError::other("the script has no commands"));
         }
         FakeExec::Exits(code, output) => {
             let written = (!output.is_empty()).then(|| Ok(ExecEvent::Stdout(output.into())));
@@ -85,7 +85,7 @@ struct Echo {
 
 impl Echo {
     async fn send(&mut self, event: ExecEvent) -> Result<(), RuntimeError> {
-        let closed = || RuntimeError::new(RuntimeErrorKind::Other, "the input is closed");
+        let closed = || RuntimeError::other("the input is closed");
         self.to.as_ref().ok_or_else(closed)?.send(event).await.map_err(|_| closed())
     }
 }

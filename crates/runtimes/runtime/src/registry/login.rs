@@ -14,7 +14,7 @@ use docker_credential::DockerCredential;
 use ring_types::StartFailure;
 use tokio::time::timeout;
 
-use crate::error::{RuntimeError, RuntimeErrorKind};
+use crate::error::RuntimeError;
 use crate::workload::Workload;
 use files::{AuthFile, ConfigPaths};
 
@@ -94,7 +94,7 @@ pub async fn login(
     let files = file.map_or_else(|| client.files(&ConfigPaths::from_environment()), |path| vec![AuthFile::new(path)]);
     host_login(client, workload.spec.image.clone(), registry.to_owned(), files).await.map(Some).map_err(|reason| {
         let message = format!("image '{}': use_host_auth: {reason}", workload.spec.image);
-        RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImagePull), message)
+        RuntimeError::start(StartFailure::ImagePull, message)
     })
 }
 

@@ -140,6 +140,6 @@ impl Download {
     fn error(&self, problem: &str) -> RuntimeError {
         let name = self.source.reference.split('@').next().unwrap_or_default();
         let message = format!("image '{name}': the blob {:.19} {problem}", self.blob.digest);
-        RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImagePull), message)
+        RuntimeError::start(StartFailure::ImagePull, message)
     }
 }

@@ -40,7 +40,7 @@ impl Engine {
     fn add(&self, name: &str) -> Result<(), RuntimeError> {
         let size = name.rsplit('-').next().unwrap().parse().unwrap();
         if size > self.free() {
-            return Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImagePull), "write: no space left on device"));
+            return Err(RuntimeError::start(StartFailure::ImagePull, "write: no space left on device"));
         }
         let (tags, digests) = ([name.to_owned()].into(), [name.replace(':', "@sha256:")].into());
         lock(&self.images).insert(name.into(), StoredImage { id: name.into(), tags, digests, size, ..StoredImage::default() });

@@ -1,6 +1,6 @@
 //! Holds the output of a job whose container is removed before the job is deleted.
 
-use ring_runtime::{Runtime, RuntimeError, RuntimeErrorKind, now};
+use ring_runtime::{Runtime, RuntimeError, now};
 use ring_types::InstanceId;
 use tokio::time::timeout;
 
@@ -10,7 +10,7 @@ use super::{Archive, MAX_DELAY};
 impl Archive {
     /// Returns true when the runtime may delete the output, and false if the archive can never take all of it.
     pub(crate) async fn hold(&self, runtime: &dyn Runtime, instance: InstanceId) -> Result<bool, RuntimeError> {
-        let failed = |message: String| RuntimeError::new(RuntimeErrorKind::Other, message);
+        let failed = RuntimeError::other;
         if !self.entry(instance).await.is_some_and(|entry| entry.header.held) {
             // An older control node sends no origin.
             let origin = self.origin(instance).ok_or_else(|| failed("the owner of the output is unknown".to_owned()))?;

@@ -1,7 +1,7 @@
 //! Health check that runs a command in the instance.
 
 use futures::StreamExt as _;
-use ring_runtime::{ExecEvent, ExecRequest, ExecSession, RuntimeError, RuntimeErrorKind};
+use ring_runtime::{ExecEvent, ExecRequest, ExecSession, RuntimeError};
 use ring_types::Span;
 use tokio::time::{Instant, timeout_at};
 
@@ -42,5 +42,5 @@ async fn wait_exit(mut session: ExecSession, output: &mut Vec<u8>) -> Result<i32
             ExecEvent::Exited(code) => return Ok(code),
         }
     }
-    Err(RuntimeError::new(RuntimeErrorKind::Other, "the runtime did not report the exit code of the command"))
+    Err(RuntimeError::other("the runtime did not report the exit code of the command"))
 }
