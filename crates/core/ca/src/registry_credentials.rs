@@ -105,8 +105,7 @@ fn secret_login(key: &SecretKey, state: &State, deployment: &Deployment, name: &
 
 /// Returns the registry in the name of an image.
 fn registry_of(image: &str) -> &str {
-    let first = image.split_once('/').map(|(first, _)| first);
-    first.filter(|first| first.contains(['.', ':']) || *first == "localhost").unwrap_or(DEFAULT_REGISTRY)
+    ring_types::image::split_registry(image).map_or(DEFAULT_REGISTRY, |(registry, _)| registry)
 }
 
 /// Returns the name of an image without registry, tag and digest.

@@ -129,6 +129,16 @@ impl Specification {
     }
 }
 
+/// The name of an image without its tag. A colon before a slash separates the port of a registry.
+pub fn without_tag(image: &str) -> &str {
+    image.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(image, |(name, _)| name)
+}
+
+/// The registry of an image and the rest of its name. A registry contains a dot or a colon, or is `localhost`.
+pub fn split_registry(image: &str) -> Option<(&str, &str)> {
+    image.split_once('/').filter(|(first, _)| first.contains(['.', ':']) || *first == "localhost")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -6,6 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ring_types::image::without_tag;
 use ring_types::{DeploymentId, ExitOutcome, Generation, InstanceId, RuntimeKind, Specification, Timestamp, VolumeId};
 
 use crate::stored::{ImageSource, is_stored, local_tag};
@@ -80,11 +81,6 @@ pub fn local_reference<'a>(spec: &'a Specification, digest: Option<&str>) -> Cow
 /// Replaces the tag of an image with a digest.
 pub fn by_digest(image: &str, digest: &str) -> String {
     format!("{}@{digest}", without_tag(image))
-}
-
-/// The name of an image without its tag. A colon before a slash separates the port of a registry.
-fn without_tag(image: &str) -> &str {
-    image.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(image, |(name, _)| name)
 }
 
 /// A secret or a key of a config, which the instance sees as a read-only file.

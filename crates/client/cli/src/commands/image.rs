@@ -112,7 +112,7 @@ fn stored_name(text: &str) -> Result<StoredRef, CliError> {
 }
 
 fn without_registry(image: &str) -> &str {
-    image.split_once('/').filter(|(first, _)| first.contains(['.', ':']) || *first == "localhost").map_or(image, |(_, rest)| rest)
+    ring_types::image::split_registry(image).map_or(image, |(_, rest)| rest)
 }
 
 /// One line for each image that no node can get.

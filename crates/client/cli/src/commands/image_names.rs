@@ -23,8 +23,7 @@ pub(super) fn name_part(text: &str) -> String {
 
 /// A reference without its tag and digest.
 pub(super) fn repository(image: &str) -> &str {
-    let name = image.split('@').next().unwrap_or(image);
-    name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(name, |(name, _)| name)
+    ring_types::image::without_tag(image.split('@').next().unwrap_or(image))
 }
 
 #[cfg(test)]

@@ -2,10 +2,9 @@
 
 use ring_runtime::registry::PUBLIC_REGISTRY;
 
-/// The registry of an image. The first part of the name is a registry when it contains a dot or colon, or is `localhost`.
+/// The registry of an image.
 pub(crate) fn registry_of(image: &str) -> &str {
-    let first = image.split_once('/').map(|(first, _)| first);
-    first.filter(|first| first.contains(['.', ':']) || *first == "localhost").unwrap_or(PUBLIC_REGISTRY)
+    ring_types::image::split_registry(image).map_or(PUBLIC_REGISTRY, |(registry, _)| registry)
 }
 
 /// Splits a reference into the name and the tag or digest. The default tag prevents the engine from pulling all tags.

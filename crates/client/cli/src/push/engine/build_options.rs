@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use ring_types::image::without_tag;
 use tokio::process::Command;
 
-use super::origin::without_tag;
 use super::program::Builder;
 use crate::push::error::{Error, Result};
 

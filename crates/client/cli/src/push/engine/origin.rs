@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use ring_types::image::without_tag;
+
 use super::inspect::LocalImage;
 use super::program::Engine;
 use crate::push::error::Error;
@@ -54,10 +56,6 @@ impl Engine {
         }
         origin
     }
-}
-
-pub(super) fn without_tag(image: &str) -> &str {
-    image.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(image, |(name, _)| name)
 }
 
 fn is_same_repository(one: &str, other: &str) -> bool {
