@@ -64,20 +64,12 @@ impl PeerAuthorizer {
         if logged.len() >= MAX_LOGGED {
             logged.clear();
         }
-        let last = logged.entry((address, message.to_owned()));
-        match last {
-            std::collections::hash_map::Entry::Occupied(mut last) => {
-                let old = last.get().elapsed() >= LOG_INTERVAL;
-                if old {
-                    last.insert(Instant::now());
-                }
-                old
-            }
-            std::collections::hash_map::Entry::Vacant(first) => {
-                first.insert(Instant::now());
-                true
-            }
+        let key = (address, message.to_owned());
+        let is_due = logged.get(&key).is_none_or(|last| last.elapsed() >= LOG_INTERVAL);
+        if is_due {
+            logged.insert(key, Instant::now());
         }
+        is_due
     }
 
     fn check_identity(&self, identity: Option<Identity>) -> Result<Identity, Status> {
