@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ring_state::{Deployment, Instance, Node, RejectionReason, RowKey, State, may_run};
-use ring_types::ingress::RouteDefinition;
 use ring_types::{DeploymentId, Name, TransferId};
 
 use crate::job::queue;
@@ -44,7 +43,7 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State) -> BTreeSet<Depl
             RowKey::Meta if before.drill() != state.drill() => found.extend(state.deployments().map(|one| one.id)),
             RowKey::Secret(id) => {
                 if let Some(secret) = before.secret(*id).or_else(|| state.secret(*id)) {
-                    add_users(state, &secret.namespace, |d| uses_secret(d, secret.name.as_str()), &mut found);
+                    add_users(state, &secret.namespace, |d| d.spec.uses_secret(secret.name.as_str()), &mut found);
                 }
             }
             RowKey::Config(id) => {
@@ -104,10 +103,6 @@ fn add_transfer_users(before: &State, state: &State, id: TransferId, found: &mut
         .transfer(id)
         .filter(|new| before.transfer(id).is_none_or(|old| old.phase != new.phase || old.keeps_lock != new.keeps_lock));
     found.extend(advanced.into_iter().flat_map(|one| state.transfer_users(one)).map(|user| user.deployment.id));
-}
-
-fn uses_secret(Deployment { spec, .. }: &Deployment, name: &str) -> bool {
-    spec.secret_refs().contains(&name) || spec.routes.iter().flat_map(RouteDefinition::secrets).any(|one| one == name)
 }
 
 /// An update that gives a route away waits for its recipient.

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ring_types::ingress::RouteDefinition;
-use ring_types::{ConfigId, KeyId, Name, SecretId, SecurityLevel, Specification};
+use ring_types::{ConfigId, KeyId, Name, SecretId, SecurityLevel};
 
 use super::{CommandResult, Tx};
 use crate::commands::refusal::{full_name, reason};
@@ -93,7 +92,7 @@ impl Tx<'_> {
 
     pub(super) fn delete_secret(&mut self, id: SecretId, force: bool) -> CommandResult {
         let secret = self.state.secret(id).cloned().ok_or_else(|| RefusalReason::not_found(Table::Secret, id))?;
-        let uses = |d: &&Arc<Deployment>| !d.deleting && uses_secret(&d.spec, secret.name.as_str());
+        let uses = |d: &&Arc<Deployment>| !d.deleting && d.spec.uses_secret(secret.name.as_str());
         let user = self.state.deployments_in(&secret.namespace).find(uses).map(|d| d.spec.name.clone());
         if let Some(user) = user.filter(|_| !force) {
             return Err(reason!(SecretInUse, secret = full_name(&secret.namespace, &secret.name), user));
@@ -131,8 +130,4 @@ impl State {
             None => Ok(()),
         }
     }
-}
-
-fn uses_secret(spec: &Specification, name: &str) -> bool {
-    spec.routes.iter().flat_map(RouteDefinition::secrets).any(|secret| secret == name) || spec.secret_refs().contains(&name)
 }

@@ -275,6 +275,11 @@ impl Specification {
         self.health_checks.iter().any(|check| check.readiness)
     }
 
+    /// Whether an instance or a route reads this secret.
+    pub fn uses_secret(&self, name: &str) -> bool {
+        self.secret_refs().contains(&name) || self.routes.iter().flat_map(RouteDefinition::secrets).any(|secret| secret == name)
+    }
+
     /// The names of all referenced secrets, sorted and without duplicates.
     pub fn secret_refs(&self) -> Vec<&str> {
         let env = self.environment.values().filter_map(|value| match value {
