@@ -71,8 +71,9 @@ pub(crate) fn as_option(root: &Command, line: &[OsString]) -> Option<Vec<OsStrin
         command = command.find_subcommand(&words[at])?;
         at += 1;
     }
+    let rest = at + 1 + words[at..].iter().take_while(|word| *word == "help").count();
     // Behind a complete command, the word is an argument, such as the name of a deployment.
-    command.has_subcommands().then(|| [&line[..=at], &line[at + 2..], &["--help".into()]].concat())
+    command.has_subcommands().then(|| [&line[..=at], &line[rest..], &["--help".into()]].concat())
 }
 
 #[cfg(test)]
@@ -108,6 +109,7 @@ mod tests {
         let help = |line: &str| parse(&words(line)).unwrap_err().to_string();
         for (line, same) in [
             ("ring help", "ring --help"),
+            ("ring help help", "ring --help"),
             ("ring -c production help exec", "ring exec --help"),
             ("ring help node drain", "ring node drain --help"),
             ("ring node help drain", "ring node drain --help"),
