@@ -1,8 +1,8 @@
-//! Checks markers of unfinished code, module comments, links of documents and test names in documents.
+//! Checks markers of unfinished code, module comments, links of documents, test names in documents, and crates in scripts.
 
 use std::path::{Path, PathBuf};
 
-use crate::architecture::sources::{root, rust_files};
+use crate::architecture::sources::{crates, root, rust_files};
 
 #[test]
 fn sources_have_no_unfinished_work_markers() {
@@ -125,6 +125,24 @@ fn only_the_upgrade_guide_describes_older_releases() {
         let text = std::fs::read_to_string(page).unwrap().to_lowercase().replace('\n', " ");
         for phrase in ["cluster version", "older release", "earlier release"] {
             assert!(!text.contains(phrase), "{}: move the note with '{phrase}' to reference/upgrade.md", page.display());
+        }
+    }
+}
+
+/// No test of each change runs these scripts, and a release fails only after its long build.
+#[test]
+fn long_scripts_select_crates_that_exist() {
+    let crates = crates();
+    for script in ["scripts/release", "scripts/figures"] {
+        let text = std::fs::read_to_string(root().join(script)).unwrap().replace("-p ring-", "-pring-");
+        let lists = text.split_whitespace().filter_map(|word| word.strip_prefix("-pring-"));
+        let names: Vec<_> = lists.flat_map(|list| list.trim_matches(['{', '}']).split(',')).collect();
+        assert!(!names.is_empty(), "{script} selects no crate");
+        for name in names {
+            assert!(
+                crates.contains_key(name) || ["orchestrator", "benches"].contains(&name),
+                "{script}: ring-{name} is no crate"
+            );
         }
     }
 }
