@@ -23,6 +23,7 @@ PROGRAMS = {
     """,
     "bin/rustc": 'echo "rustc ${RUST:-1.95.0}"',
     "scripts/previous": "echo 'no such commit'; exit 77",
+    "scripts/lib/install-docker": "exit 77",
     # Each side of a named pipe waits for the other one.
     "scripts/test-dashboard": '[ -n "$1" ] || timeout 90 cat meeting',
     "scripts/fuzz": """[ -n "$1" ] || { timeout 90 sh -c 'echo met >meeting'; echo fuzzed; exit "$FUZZ"; }""",
