@@ -37,6 +37,7 @@ lab+=' | binary(=cli) & test(/^push::engines::/) | package(ring-benches) & test(
 lab="($lab) - ($machines | $upgrades | $emulated | $kvm | $old_upgrades)"
 default="not ($lab | $upgrades | $old_upgrades | $kvm | $emulated | $machines)"
 lab_second='test(/^e2e::(guides|compose|databases|broken_engine|hung_services|ingress|network|volumes|stored_images|image_clean_up|registry)::/)'
+lab_third='test(/^e2e::servers::/)'
 long='test(random_histories) | package(ring-tests) & test(/^cluster::/) - test(/^cluster::(api|ci|jobs|joining|rollouts|single_host)::/)'
 
 prepare_machine() {
@@ -96,12 +97,13 @@ run_stage() {
             ;;
         lab)
             case "${RING_LAB_PART-}" in
-                1) run_tests lab "($lab) - $lab_second" ;;
+                1) run_tests lab "($lab) - $lab_second - $lab_third" ;;
                 2) run_tests lab-2 "($lab) & $lab_second" ;;
+                3) run_tests lab-3 "($lab) & $lab_third" ;;
                 *) run_tests lab "$lab" ;;
             esac
             # The conformance suite starts the `dockerd` in PATH, so the run above has tested the Docker of the system.
-            if [ "${RING_LAB_PART-}" != 1 ] && current=$(scripts/lib/install-docker); then
+            if [ "${RING_LAB_PART:-2}" = 2 ] && current=$(scripts/lib/install-docker); then
                 PATH=$current:$PATH run_tests lab-conformance 'binary(=runtime_docker) & test(/^docker::/)'
             fi
             ;;

@@ -1,4 +1,4 @@
-"""Tests the verdict of scripts/test, with a cargo that reports the results that each test chooses."""
+"""Tests the verdict of scripts/test and .ci/run, with a cargo that reports the results that each test chooses."""
 
 import os
 import shutil
@@ -85,6 +85,33 @@ class Stages(unittest.TestCase):
 
     def test_an_error_of_nextest_fails(self) -> None:
         self.assertIn("nextest (exit code 101)", self.run_script(1, FIRST="crash"))
+
+
+class ContinuousIntegration(unittest.TestCase):
+    def run_script(self, elapsed_minutes: int, failing: str = "none") -> subprocess.CompletedProcess[str]:
+        root = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        shutil.copytree(SCRIPTS.parent / ".ci", root / ".ci")
+        (root / "scripts/lib").mkdir(parents=True)
+        for name, script in {"test": f'echo "ran $*$RING_LAB_PART"; [ "$1" != {failing} ]', "lib/dependency-cache": ""}.items():
+            (root / "scripts" / name).write_text(f"#!/bin/sh\n{script}\n")
+            (root / "scripts" / name).chmod(0o755)
+        # bash continues to count from the inherited value.
+        environment = {"PATH": os.environ["PATH"], "SECONDS": str(elapsed_minutes * 60)}
+        return subprocess.run([root / ".ci/run"], env=environment, capture_output=True, text=True, check=False)
+
+    def test_a_fast_machine_runs_each_part(self) -> None:
+        parts = ["", "lab1", "upgrades", "lab3", "api", "dashboard", "fuzz dependencies", "lab2"]
+        self.assertEqual(self.run_script(0).stdout.splitlines(), [f"ran {part}" for part in parts])
+
+    def test_a_slow_machine_runs_what_fits_and_names_the_rest(self) -> None:
+        done = self.run_script(70)
+        self.assertEqual(done.returncode, 0)
+        self.assertIn("ran upgrades", done.stdout)
+        self.assertNotIn("ran lab1", done.stdout)
+        self.assertRegex(done.stdout, r"skipped.*: RING_LAB_PART=1 \.ci/run lab\n")
+
+    def test_a_failed_part_fails_the_run(self) -> None:
+        self.assertEqual(self.run_script(0, failing="api").returncode, 1)
 
 
 if __name__ == "__main__":
