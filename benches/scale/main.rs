@@ -84,7 +84,7 @@ struct Arguments {
     /// Seconds of each measurement of commits and of idle agents
     #[arg(long, default_value_t = 8)]
     seconds: u64,
-    /// Number of measurements of commits, fleets, transfers, proxies and the cases with Swarm; the median counts
+    /// Number of measurements of commits, fleets, years, transfers, proxies and the cases with Swarm; the median counts
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// Do not measure etcd
@@ -229,7 +229,7 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
         Figure::Indexes => fleet::indexes::measure(runtime)?,
         Figure::Year => {
             let &Arguments { releases, runs, restarts, .. } = arguments;
-            year::measure(runtime, YearOptions { releases, runs, restarts })?
+            year::measure(YearOptions { releases, runs, restarts }, arguments.rounds)?
         }
         Figure::Update => services::update::measure(&service_options(arguments))?.into_iter().collect(),
         Figure::Canary => services::canary::measure(&service_options(arguments), arguments.slices)?,

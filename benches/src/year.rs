@@ -53,8 +53,24 @@ struct Year<'a> {
     rounds_per_tenth: usize,
 }
 
-pub fn measure(runtime: &Runtime, options: YearOptions) -> Result<Vec<Table>> {
+/// The result of one year.
+struct Outcome {
+    /// The idle cluster after the first and the last tenth.
+    at_rest: [Vec<Figure>; 2],
+    tenths: Vec<Vec<Figure>>,
+}
+
+/// Runs each of the `years` on a new cluster, and returns the medians.
+pub fn measure(options: YearOptions, years: usize) -> Result<Vec<Table>> {
     ensure!(options.releases >= 10, "--releases is {}, but each tenth needs one: use 10 or more", options.releases);
+    ensure!(years > 0, "--rounds is 0: use 1 or more");
+    // The agents of a year must not inherit the threads of the previous one.
+    let outcomes: Vec<Outcome> = (0..years).map(|_| run_year(&Runtime::new()?, options)).collect::<Result<_>>()?;
+    let title = format!("{} releases, {} runs, {} restarts", options.releases, options.runs, options.restarts);
+    Ok(vec![growth(&title, &outcomes), trend(&outcomes)])
+}
+
+fn run_year(runtime: &Runtime, options: YearOptions) -> Result<Outcome> {
     let cluster = Cluster::loopback_with(3, 0, &Options::default().config(NO_LIMITS))?;
     let fleet = runtime.block_on(Fleet::start(&cluster, AGENTS))?;
     for host in fleet.runtimes() {
@@ -65,7 +81,7 @@ pub fn measure(runtime: &Runtime, options: YearOptions) -> Result<Vec<Table>> {
         });
     }
     let leader = cluster.leader()?;
-    // With ten releases of each project, the first tenth already fills the histories.
+    // With ten releases of each project, the first tenth already fills the histories. The timeline needs a hundred.
     let projects = (options.releases / 100).clamp(1, PROJECTS);
     let user = runtime.block_on(User::new(cluster.control(leader).api(), cluster.token(), projects))?;
     let rounds_per_tenth = options.releases.div_ceil(projects * 10);
@@ -79,19 +95,26 @@ pub fn measure(runtime: &Runtime, options: YearOptions) -> Result<Vec<Table>> {
     ensure!(cluster.leader()? == leader, "the leader changed during the measurement");
     cluster.wait_same_state()?;
     runtime.block_on(year.fleet.stop());
-    let title = format!("{} releases, {} runs, {} restarts", options.releases, options.runs, options.restarts);
-    let mut table = Table::new(&[&title, "first tenth", "last tenth", "ratio"]);
-    for ((title, first), (_, last)) in first.into_iter().zip(last) {
-        table.row([title.to_owned(), cell(first), cell(last), cell(last / first)]);
+    Ok(Outcome { at_rest: [first, last], tenths })
+}
+
+fn growth(title: &str, years: &[Outcome]) -> Table {
+    let mut table = Table::new(&[title, "first tenth", "last tenth", "ratio", "ratio in each round"]);
+    for (row, &(title, _)) in years[0].at_rest[0].iter().enumerate() {
+        let values = |moment: usize| years.iter().map(move |year| year.at_rest[moment][row].1);
+        let ratios = || values(0).zip(values(1)).map(|(first, last)| last / first);
+        let medians = [median(values(0)), median(values(1)), median(ratios())].map(cell);
+        table.row(once(title.to_owned()).chain(medians).chain([ratios().map(cell).collect::<Vec<_>>().join(", ")]));
     }
-    Ok(vec![table, trend(&tenths)])
+    table
 }
 
 /// Two values cannot tell a leak from a cache that fills, so this table has all ten.
-fn trend(tenths: &[Vec<Figure>]) -> Table {
+fn trend(years: &[Outcome]) -> Table {
     let mut table = Table::new(&["under load, in tenth", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10"]);
-    for (row, &(title, _)) in tenths[0].iter().enumerate() {
-        table.row(once(title.to_owned()).chain(tenths.iter().map(|figures| cell(figures[row].1))));
+    for (row, &(title, _)) in years[0].tenths[0].iter().enumerate() {
+        let medians = (0..10).map(|tenth| median(years.iter().map(|year| year.tenths[tenth][row].1)));
+        table.row(once(title.to_owned()).chain(medians.map(cell)));
     }
     table
 }
@@ -188,4 +211,17 @@ fn size_of_files(dir: &Path) -> u64 {
     let sizes =
         entries.map(|entry| entry.metadata().map(|one| if one.is_dir() { size_of_files(&entry.path()) } else { one.len() }));
     sizes.filter_map(Result::ok).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_ratio_compares_values_of_the_same_year() {
+        let year = |first, last| Outcome { at_rest: [vec![("MB", first)], vec![("MB", last)]], tenths: Vec::new() };
+        let table = growth("year", &[year(40.0, 60.0), year(50.0, 50.0), year(60.0, 66.0)]).render();
+        let cells: Vec<&str> = table.lines().last().unwrap().trim_matches('|').split('|').map(str::trim).collect();
+        assert_eq!(cells, ["MB", "50", "60", "1.10", "1.50, 1.00, 1.10"]);
+    }
 }
