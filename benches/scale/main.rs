@@ -126,6 +126,9 @@ struct Arguments {
     /// Number of restarts of agents in the year
     #[arg(long, default_value_t = 1_000)]
     restarts: usize,
+    /// Advance the clocks of the control nodes during the year, so that the timeline loses old entries (needs libfaketime)
+    #[arg(long)]
+    aging: bool,
     /// Proxies to compare
     #[arg(long, value_delimiter = ',', value_parser = ingress::PROXIES, default_values = ingress::PROXIES)]
     proxies: Vec<String>,
@@ -228,8 +231,8 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
         Figure::Deploy => services::compose::measure(arguments.rounds)?.into_iter().collect(),
         Figure::Indexes => fleet::indexes::measure(runtime)?,
         Figure::Year => {
-            let &Arguments { releases, runs, restarts, .. } = arguments;
-            year::measure(YearOptions { releases, runs, restarts }, arguments.rounds)?
+            let &Arguments { releases, runs, restarts, aging, .. } = arguments;
+            year::measure(YearOptions { releases, runs, restarts, aging }, arguments.rounds)?
         }
         Figure::Update => services::update::measure(&service_options(arguments))?.into_iter().collect(),
         Figure::Canary => services::canary::measure(&service_options(arguments), arguments.slices)?,

@@ -11,6 +11,7 @@ use ring_testkit::cluster::Options;
 use ring_testkit::work::{Runtime, manifest, worker};
 use ring_testkit::{Cluster, Lab, wait};
 
+use crate::clock::Clock;
 use crate::cpu::Reading;
 use crate::out;
 use crate::stats::{Times, ms};
@@ -21,11 +22,9 @@ const MEASURED: Duration = Duration::from_mins(3);
 const DEADLINE: Duration = Duration::from_mins(10);
 const MINUTES_PER_DAY: i64 = 1440;
 const PAGE_BYTES: f64 = 4096.0;
-const FAKETIME_LIBRARY: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1";
 
 /// Returns `None` if the lab cannot run.
 pub fn measure(rounds: usize) -> Result<Option<Table>> {
-    ensure!(Path::new(FAKETIME_LIBRARY).exists(), "libfaketime is not installed: run scripts/setup --tests");
     let Some(lab) = Lab::builder("history-figures").hosts(["c1"]).docker_hosts(["a1"]).start_or_skip() else { return Ok(None) };
     let cluster = start_with_old_namespace(&lab)?;
     out::progress(&format!("starting {INSTANCES} workers"));
@@ -67,19 +66,13 @@ pub(crate) fn time_command(cluster: &Cluster, line: &str, rounds: usize) -> Resu
 
 /// A query ignores the minutes before the creation of a namespace. So the control node starts with a clock that is 8 days behind.
 fn start_with_old_namespace(lab: &Lab) -> Result<Cluster> {
-    let clock = lab.dir().join("clock");
-    fs::write(&clock, "-8d\n")?;
-    let variables = [
-        ("LD_PRELOAD", FAKETIME_LIBRARY),
-        ("DONT_FAKE_MONOTONIC", "1"),
-        ("FAKETIME_FORCE_MONOTONIC_FIX", "0"),
-        ("FAKETIME_TIMESTAMP_FILE", &clock.display().to_string()),
-    ];
-    let options = variables.iter().fold(Options::default().tls(false), |all, (name, value)| all.node_env("c1", name, *value));
+    let clock = Clock::new(lab.dir(), 8)?;
+    let options =
+        clock.variables().into_iter().fold(Options::default().tls(false), |all, (name, value)| all.node_env("c1", name, value));
     let mut cluster = Cluster::in_lab_with(lab, &["c1"], &[], &options)?;
     cluster.cli().ok(["namespace", "create", "test"])?;
     cluster.control(0).stop()?;
-    fs::write(&clock, "+0\n")?;
+    clock.set(0)?;
     cluster.control(0).start()?;
     cluster.control(0).wait_ready()?;
     cluster.log_in()?;

@@ -3,6 +3,7 @@
 //! The library contains the load, the clients and the measurements. The command `scale/main.rs` runs them and prints the tables.
 //! `ring` does not use this crate.
 
+mod clock;
 pub mod commits;
 pub mod connection;
 pub mod cpu;

@@ -13,6 +13,7 @@ use ring_testkit::cluster::Options;
 use ring_testkit::process::Memory;
 use tokio::runtime::Runtime;
 
+use crate::clock::{self, Clock};
 use crate::connection::Connection;
 use crate::fleet::agents::Fleet;
 use crate::out;
@@ -28,6 +29,9 @@ const READS: usize = 101;
 const CONTROL_RESTARTS: usize = 5;
 /// The longest pace of a round, so that a small year ends early.
 const ROUND: Duration = Duration::from_secs(6);
+/// With `aging`, the clocks jump after every third tenth. One jump is longer than the timeline keeps an entry, and all three together
+/// are shorter than a certificate is valid, because the agents keep the real time.
+const JUMP_DAYS: usize = 15;
 const DEADLINE: Duration = Duration::from_mins(5);
 
 /// The totals of the year.
@@ -37,6 +41,8 @@ pub struct YearOptions {
     pub releases: usize,
     pub runs: usize,
     pub restarts: usize,
+    /// Whether the clocks of the control nodes advance by weeks.
+    pub aging: bool,
 }
 
 /// A measured value with its title.
@@ -44,7 +50,7 @@ type Figure = (&'static str, f64);
 
 struct Year<'a> {
     runtime: &'a Runtime,
-    cluster: &'a Cluster,
+    cluster: &'a mut Cluster,
     /// The leader never restarts, so its memory shows each leak.
     leader: usize,
     fleet: Fleet,
@@ -71,7 +77,11 @@ pub fn measure(options: YearOptions, years: usize) -> Result<Vec<Table>> {
 }
 
 fn run_year(runtime: &Runtime, options: YearOptions) -> Result<Outcome> {
-    let cluster = Cluster::loopback_with(3, 0, &Options::default().config(NO_LIMITS))?;
+    let dir = tempfile::tempdir()?;
+    let clock = options.aging.then(|| Clock::new(dir.path(), 3 * JUMP_DAYS)).transpose()?;
+    let variables = clock.iter().flat_map(Clock::variables);
+    let settings = variables.fold(Options::default().config(NO_LIMITS), |all, (name, value)| all.env(name, value));
+    let mut cluster = Cluster::loopback_with(3, 0, &settings)?;
     let fleet = runtime.block_on(Fleet::start(&cluster, AGENTS))?;
     for host in fleet.runtimes() {
         host.script_default(FakeScript {
@@ -85,15 +95,18 @@ fn run_year(runtime: &Runtime, options: YearOptions) -> Result<Outcome> {
     let projects = (options.releases / 100).clamp(1, PROJECTS);
     let user = runtime.block_on(User::new(cluster.control(leader).api(), cluster.token(), projects))?;
     let rounds_per_tenth = options.releases.div_ceil(projects * 10);
-    let mut year = Year { runtime, cluster: &cluster, leader, fleet, user, options, rounds_per_tenth };
+    let mut year = Year { runtime, cluster: &mut cluster, leader, fleet, user, options, rounds_per_tenth };
     let mut tenths = vec![year.run_tenth(0)?];
     let first = year.at_rest()?;
     for tenth in 1..10 {
+        if let (Some(clock), 0) = (&clock, tenth % 3) {
+            year.jump(clock, (3 - tenth / 3) * JUMP_DAYS)?;
+        }
         tenths.push(year.run_tenth(tenth)?);
     }
     let last = year.at_rest()?;
-    ensure!(cluster.leader()? == leader, "the leader changed during the measurement");
-    cluster.wait_same_state()?;
+    ensure!(year.cluster.leader()? == leader, "the leader changed during the measurement");
+    year.cluster.wait_same_state()?;
     runtime.block_on(year.fleet.stop());
     Ok(Outcome { at_rest: [first, last], tenths })
 }
@@ -156,6 +169,15 @@ impl Year<'_> {
             ("all agents: private memory, MB", own_megabytes()?),
             ("all agents: threads", std::fs::read_dir("/proc/self/task")?.count() as f64),
         ])
+    }
+
+    fn jump(&mut self, clock: &Clock, days_behind: usize) -> Result<()> {
+        clock.set(days_behind)?;
+        std::thread::sleep(clock::DELAY);
+        // The login has expired.
+        self.cluster.log_in()?;
+        self.cluster.token().clone_into(&mut self.user.token);
+        Ok(())
     }
 
     /// Waits for the retention first, because the number of jobs within it depends on the speed of the machine.

@@ -20,7 +20,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) struct User {
     api: SocketAddr,
-    token: String,
+    pub(super) token: String,
     /// The path that starts a run, for each project.
     schedules: Vec<String>,
 }
