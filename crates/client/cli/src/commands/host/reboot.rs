@@ -199,9 +199,8 @@ impl Step<'_> {
         let (stopped, baseline) =
             (check_downtime(client, roles, args).await?, Baseline::take(client, roles).await?.after_reboot());
         connected.check_locks()?;
-        let (silenced, start) = (self.silence(&stopped).await, Instant::now());
-        self.records.change(|all| all.silences.extend(silenced))?;
-        let down = RefCell::new(BTreeSet::new());
+        self.silence(&stopped).await?;
+        let (start, down) = (Instant::now(), RefCell::new(BTreeSet::new()));
         let steps = async {
             let mut host = self.restart(connected).await?;
             baseline.wait(client, roles, args.timeout).await?;
@@ -247,21 +246,22 @@ impl Step<'_> {
             .ok_or_else(|| CliError::failed(format!("{} was not rebooted, because it still runs {left}", node.name), hint))
     }
 
-    /// Returns the new silences. Those of the user stay, and a token without the scope only gets the alerts.
-    async fn silence(&self, stopped: &Interrupted) -> Vec<String> {
+    /// Records each silence before it exists, so that the run after an interruption can end it. Those of the user stay, and a token
+    /// without the scope only gets the alerts.
+    async fn silence(&self, stopped: &Interrupted) -> Result<(), CliError> {
         let own = [
             self.roles.node.as_ref().map(|node| format!("{}/{}", SubjectKind::Node, node.name)),
             self.roles.member.as_ref().map(|member| format!("{}/{}", SubjectKind::ControlNode, member.name)),
         ];
         let workers = stopped.keys().map(|name| format!("{}/{name}", SubjectKind::Deployment));
-        let (existing, mut created) = (self.client.silences().await.unwrap_or_default(), Vec::new());
+        let existing = self.client.silences().await.unwrap_or_default();
         for target in own.into_iter().flatten().chain(workers) {
-            let is_silent = existing.iter().any(|one| one.target == target && one.until > now());
-            if !is_silent && self.client.put_silence(&target, self.args.timeout).await.is_ok() {
-                created.push(target);
+            if !existing.iter().any(|one| one.target == target && one.until > now()) {
+                self.records.change(|all| all.silences.push(target.clone()))?;
+                let _ = self.client.put_silence(&target, self.args.timeout).await;
             }
         }
-        created
+        Ok(())
     }
 
     /// Returns the host in its next boot.
