@@ -154,6 +154,18 @@ async fn each_invalid_token_has_its_own_error() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_repeated_request_gets_the_same_join_token() {
+    let first = TestControlNode::first().await;
+    let (admin, wanted) = (first.admin().await, json!({ "role": "agent", "uses": 1 }));
+    let count = async || admin.get("/cluster/tokens").await.expect(200).as_array().unwrap().len();
+    let create =
+        async || admin.send(Method::POST, "/cluster/tokens", Some(&wanted), &[("idempotency-key", "k")]).await.expect(200);
+    let (before, created, repeated) = (count().await, create().await, create().await);
+    assert_eq!((&repeated["id"], &repeated["token"], count().await), (&created["id"], &created["token"], before + 1));
+    first.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_join_whose_reply_was_lost_admits_once() {
     let first = TestControlNode::first().await;
     let admin = first.admin().await;

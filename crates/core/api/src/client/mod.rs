@@ -98,6 +98,7 @@ pub struct Client {
     token: Option<Arc<str>>,
     source: Option<Arc<dyn TokenSource>>,
     traceparent: Option<Arc<str>>,
+    idempotency_key: Option<Arc<str>>,
     sends_no_traffic: bool,
     context_namespace: Option<Name>,
     timeouts: ClientTimeouts,
@@ -135,6 +136,7 @@ impl Client {
             token,
             source: None,
             traceparent: None,
+            idempotency_key: None,
             sends_no_traffic: false,
             context_namespace: None,
             timeouts: patience,
@@ -153,6 +155,14 @@ impl Client {
     #[must_use]
     pub fn with_traceparent(mut self, traceparent: Option<&str>) -> Self {
         self.traceparent = traceparent.map(str::trim).filter(|text| is_header_value(text)).map(Into::into);
+        self
+    }
+
+    /// Uses this key for all changes, so that another process can repeat them. The control nodes execute one request for each route.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_idempotency_key(mut self, key: &str) -> Self {
+        self.idempotency_key = Some(key.into());
         self
     }
 

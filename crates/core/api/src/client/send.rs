@@ -212,7 +212,7 @@ impl Client {
             builder = builder.header("traceparent", traceparent);
         }
         if let Some(key) = &request.key {
-            builder = builder.header(IDEMPOTENCY_KEY, key);
+            builder = builder.header(IDEMPOTENCY_KEY, self.idempotency_key.as_deref().unwrap_or(key));
         }
         if let Some((media_type, body)) = &request.body {
             builder = builder.header(header::CONTENT_TYPE, *media_type).body(body.clone());

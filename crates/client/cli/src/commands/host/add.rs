@@ -6,6 +6,7 @@ mod first_host;
 mod joins;
 mod request;
 mod summary;
+mod tokens;
 
 pub(super) use self::request::Add;
 use self::request::Setup;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use ring_api::model::JoinRole;
 use ring_config::write_private;
 use ring_types::JoinTokenId;
 use serde::{Deserialize, Serialize};
@@ -23,10 +24,20 @@ pub(super) struct Remembered {
     pub(super) restored: Option<String>,
     /// Join tokens that are not revoked yet.
     pub(super) tokens: Vec<JoinTokenId>,
+    /// Requests for join tokens whose replies have not arrived, by their idempotency keys.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) token_requests: BTreeMap<String, TokenRequest>,
     /// The targets of the silences of a running reboot.
     pub(super) silences: Vec<String>,
     /// By the name in the cluster.
     pub(super) destinations: BTreeMap<String, String>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct TokenRequest {
+    pub(super) role: JoinRole,
+    /// The node that the host continues.
+    pub(super) replace: Option<String>,
 }
 
 pub(super) struct Records {
@@ -37,6 +48,11 @@ impl Records {
     pub(super) fn of(context: &Context, name: &str) -> Self {
         let folder: String = url::form_urlencoded::byte_serialize(name.as_bytes()).collect();
         Self { dir: context.paths.config_dir.join("clusters").join(folder.replace("..", "%2E%2E")) }
+    }
+
+    #[cfg(test)]
+    pub(super) fn in_folder(dir: &Path) -> Self {
+        Self { dir: dir.to_owned() }
     }
 
     pub(super) fn file(&self) -> PathBuf {
@@ -111,7 +127,7 @@ mod tests {
     #[test]
     fn the_key_of_another_cluster_is_never_overwritten() {
         let dir = tempfile::tempdir().unwrap();
-        let records = Records { dir: dir.path().to_owned() };
+        let records = Records::in_folder(dir.path());
         for key in ["first", "first", "second"] {
             records.store_key(key).unwrap();
         }

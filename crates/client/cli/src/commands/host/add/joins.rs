@@ -1,25 +1,20 @@
 //! Lets hosts join a running cluster, each with a token for one use.
 
 use ring_api::client::Client;
-use ring_api::model::{CreateJoinToken, JoinRole};
-use ring_types::{JoinTokenId, Span};
+use ring_api::model::JoinRole;
 
 use super::super::facts::Facts;
 use super::super::fleet::Fleet;
 use super::super::health::Baseline;
+use super::super::records::TokenRequest;
 use super::super::remote::{Host, Job, all_or_none, for_each};
 use super::checks::missing_programs;
 use super::request::{Newcomer, Setup};
-use crate::commands::cluster::replacement_token;
+use super::tokens::Tokens;
 use crate::error::CliError;
 
-/// The installation of Docker precedes the use of the token.
-const TOKEN_LIFETIME: Span = Span::seconds(30 * 60);
-
 pub(super) async fn run(setup: &Setup<'_>, client: &Client, newcomers: &[Newcomer<'_>]) -> Result<(), CliError> {
-    for id in setup.records.load()?.tokens {
-        revoke(setup, client, id).await?;
-    }
+    Tokens { records: &setup.records, client }.revoke_leftovers().await?;
     let is_new = |host: &Host| newcomers.iter().any(|new| new.host.destination() == host.destination());
     for host in setup.hosts.iter().filter(|host| !is_new(host)) {
         if setup.args.install_docker && !missing_programs(host).is_empty() {
@@ -66,12 +61,8 @@ async fn join(setup: &Setup<'_>, client: &Client, new: &Newcomer<'_>, place: Opt
         client.remove_member(members.remove(at).id).await?;
     }
     let role = if new.is_control { JoinRole::Control } else { JoinRole::Agent };
-    let request = CreateJoinToken { role, expires_in: Some(TOKEN_LIFETIME), uses: Some(1) };
-    let token = match place {
-        Some(node) => replacement_token(client, node, &CreateJoinToken { uses: None, ..request }).await?,
-        None => client.create_join_token(&request).await?.object,
-    };
-    setup.records.change(|all| all.tokens.push(token.id))?;
+    let tokens = Tokens { records: &setup.records, client };
+    let token = tokens.create(&TokenRequest { role, replace: place.map(str::to_owned) }).await?;
     members.sort_by_key(|one| one.reachable == Some(false));
     let mut job = setup.args.job(new, "join");
     job.word(members.iter().map(|one| one.address.as_str()).collect::<Vec<_>>().join(","));
@@ -80,21 +71,14 @@ async fn join(setup: &Setup<'_>, client: &Client, new: &Newcomer<'_>, place: Opt
         job.option("replace", node);
     }
     let installed = host.install("the installation has failed", &job).await;
-    let revoked = revoke(setup, client, token.id).await;
+    let revoked = tokens.revoke(token.id).await;
     installed?;
     wait_ready(setup, client, host).await?;
     // A second control node takes the quorum away for a moment.
     if revoked.is_err() {
-        revoke(setup, client, token.id).await?;
+        tokens.revoke(token.id).await?;
     }
     Ok(())
-}
-
-async fn revoke(setup: &Setup<'_>, client: &Client, id: JoinTokenId) -> Result<(), CliError> {
-    match client.revoke_join_token(id).await {
-        Err(error) if error.status() != Some(404) => Err(error.into()),
-        _ => setup.records.change(|all| all.tokens.retain(|one| *one != id)),
-    }
 }
 
 /// Also remembers the destination, so that the other commands find a host that does not become ready.
