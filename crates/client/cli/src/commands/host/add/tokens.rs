@@ -37,7 +37,7 @@ impl Tokens<'_> {
         for (key, request) in self.records.load()?.token_requests {
             match self.send(&key, &request).await {
                 Ok(_) => {}
-                Err(CliError::Api(error)) if error.retryable() => return Err(error.into()),
+                Err(CliError::Api(error)) if error.retryable() || error.status().is_none() => return Err(error.into()),
                 // A refusal must not block all later runs. No host has the secret of this token, and it expires.
                 Err(_) => self.records.change(|all| drop(all.token_requests.remove(&key)))?,
             }
@@ -82,7 +82,8 @@ mod tests {
 
     use super::*;
 
-    /// A control node whose first reply never arrives. The id of a token is its key. The node `back` cannot be replaced.
+    /// A control node whose first reply never arrives. The id of a token is its key. The node `back` cannot be replaced,
+    /// and the reply for `garbled` is invalid.
     #[derive(Default)]
     struct ControlNode {
         valid: Mutex<BTreeSet<String>>,
@@ -91,14 +92,19 @@ mod tests {
 
     impl ControlNode {
         async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<String>, Infallible> {
-            let reply =
-                |status: u16, body: serde_json::Value| Ok(Response::builder().status(status).body(body.to_string()).unwrap());
+            let reply = |status: u16, body: serde_json::Value| {
+                let media_type = if status == 200 { "application/json" } else { ring_api::problem::MEDIA_TYPE };
+                Ok(Response::builder().status(status).header("content-type", media_type).body(body.to_string()).unwrap())
+            };
             if request.method() == Method::DELETE {
                 self.valid.lock().unwrap().remove(request.uri().path().rsplit('/').next().unwrap());
                 return reply(200, json!({ "revision": 2 }));
             }
             if request.uri().query() == Some("replace=back") {
                 return reply(409, json!({ "title": "Conflict", "status": 409, "code": "object.conflict", "detail": "it runs" }));
+            }
+            if request.uri().query() == Some("replace=garbled") {
+                return reply(200, json!([]));
             }
             let id = request.headers()[ring_api::IDEMPOTENCY_KEY].to_str().unwrap();
             if self.valid.lock().unwrap().insert(id.to_owned()) {
@@ -141,6 +147,15 @@ mod tests {
         assert_eq!(node.valid.lock().unwrap().len(), 2);
         tokens.revoke_leftovers().await.unwrap();
         assert!(node.valid.lock().unwrap().is_empty() && is_empty(tokens.records));
+    }
+
+    #[tokio::test]
+    async fn a_request_with_an_unknown_result_stays_recorded() {
+        let ((_, client), dir) = (ControlNode::start().await, tempfile::tempdir().unwrap());
+        let tokens = Tokens { records: &Records::in_folder(dir.path()), client: &client };
+        tokens.create(&TokenRequest { role: JoinRole::Agent, replace: Some("garbled".to_owned()) }).await.unwrap_err();
+        tokens.revoke_leftovers().await.unwrap_err();
+        assert_eq!(tokens.records.load().unwrap().token_requests.len(), 1);
     }
 
     #[tokio::test]
