@@ -6,7 +6,6 @@ use ring_ca::pki::{CertificateIssuer, SecretKey};
 use ring_dispatcher::{
     AgentClient, ChangeNotifier, ExecClient, ForeignReports, HeartbeatForwarder, LogClient, SecurityPolicy, SessionRegistry,
 };
-use ring_proto::state_digest::StateDigest;
 use ring_store::Store;
 use ring_types::{ClusterId, MemberId, NodeId, Span};
 use ring_webhooks::WebhookOptions;
@@ -15,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::audit::AuditRecorder;
 use super::auth::{LastUsedRecorder, LoginLimiter, Passwords};
 use super::limit::{Backlog, CallerLimiter, CallerLimits};
+use crate::digest::Digest;
 use crate::metrics::Collector;
 use crate::oidc::Issuers;
 use crate::rejection_metrics::RejectionMetrics;
@@ -73,7 +73,7 @@ pub struct AppParts {
 pub(super) struct AppData {
     pub(super) parts: AppParts,
     pub(super) metrics: Collector,
-    digest: Arc<tokio::sync::Mutex<StateDigest>>,
+    digest: Digest,
     pub(super) passwords: Passwords,
     pub(super) login_limiter: LoginLimiter,
     pub(super) issuers: Issuers,
@@ -96,7 +96,7 @@ impl App {
         let inner = AppData {
             parts,
             metrics: Collector::default(),
-            digest: Arc::default(),
+            digest: Digest::default(),
             passwords: Passwords::default(),
             login_limiter: LoginLimiter::default(),
             issuers: Issuers::default(),
@@ -134,8 +134,8 @@ impl App {
         &self.inner.metrics
     }
 
-    pub(super) async fn lock_digest(&self) -> tokio::sync::OwnedMutexGuard<StateDigest> {
-        Arc::clone(&self.inner.digest).lock_owned().await
+    pub(super) fn digest(&self) -> &Digest {
+        &self.inner.digest
     }
 
     pub(super) fn login_limiter(&self) -> &LoginLimiter {

@@ -15,6 +15,7 @@ mod clock;
 mod commit;
 mod conditional;
 mod dashboard;
+mod digest;
 mod error;
 mod http_server;
 mod ingress_reports;

@@ -1,7 +1,7 @@
 //! The digest with which operators compare control nodes. It detects faults, and does not resist an attacker who chooses rows.
 
 use ring_state::{Row, State};
-use ring_types::Feature;
+use ring_types::{Feature, Revision};
 use sha2::{Digest, Sha256};
 
 use crate::rows;
@@ -27,6 +27,19 @@ impl StateDigest {
         };
         self.last = Some((state.clone(), digest));
         digest
+    }
+
+    pub fn is_at(&self, revision: Revision) -> bool {
+        self.last.as_ref().is_some_and(|(last, _)| last.revision() == revision)
+    }
+
+    /// Releases the last state. The digest of older releases reads all rows, so it is only computed on request.
+    pub fn advance(&mut self, state: &State) {
+        if state.has(Feature::RowDigests) {
+            self.of(state);
+        } else {
+            self.last = None;
+        }
     }
 }
 

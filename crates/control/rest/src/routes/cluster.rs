@@ -39,9 +39,9 @@ async fn get_cluster_status(Shared(app): Shared<App>, view: StateView) -> Result
     let count = |predicate: fn(NodeStatus) -> bool| {
         u32::try_from(view.state.nodes().filter(|n| predicate(n.status)).count()).unwrap_or(u32::MAX)
     };
-    let state = view.state.clone();
-    let mut digest = app.lock_digest().await;
-    let digest = tokio::task::spawn_blocking(move || digest.of(&state)).await.map_err(ApiError::internal)?;
+    let store = app.store.clone();
+    app.digest().follow(move || store.local_state(), &app.stop);
+    let digest = app.digest().of(view.state.clone()).await.map_err(ApiError::internal)?;
     let (authority, authority_rotation) = super::authority::rotation_status(&view.state)?;
     Ok(Json(ClusterStatus {
         id: app.cluster,

@@ -1,0 +1,78 @@
+//! Keeps the digest of the state current.
+
+use std::sync::{Arc, Once};
+use std::time::Duration;
+
+use ring_proto::state_digest::StateDigest;
+use ring_state::State;
+use tokio::sync::Mutex;
+use tokio::task::{JoinError, spawn_blocking};
+use tokio_util::sync::CancellationToken;
+
+/// The digest keeps its last state, and with it all rows that have been replaced or deleted since then.
+const FOLLOW_INTERVAL: Duration = Duration::from_secs(10);
+
+pub(crate) struct Digest {
+    last: Arc<Mutex<StateDigest>>,
+    follower: Once,
+}
+
+impl Default for Digest {
+    fn default() -> Self {
+        Self { last: Arc::default(), follower: Once::new() }
+    }
+}
+
+impl Digest {
+    pub(crate) async fn of(&self, state: State) -> Result<[u8; 32], JoinError> {
+        let mut last = Arc::clone(&self.last).lock_owned().await;
+        spawn_blocking(move || last.of(&state)).await
+    }
+
+    /// Follows the `current` state until `stop`. Only the first call has an effect.
+    pub(crate) fn follow(&self, current: impl Fn() -> State + Send + 'static, stop: &CancellationToken) {
+        let last = Arc::clone(&self.last);
+        let following = async move {
+            loop {
+                tokio::time::sleep(FOLLOW_INTERVAL).await;
+                let mut last = Arc::clone(&last).lock_owned().await;
+                let state = current();
+                if !last.is_at(state.revision()) {
+                    let _ = spawn_blocking(move || last.advance(&state)).await;
+                }
+            }
+        };
+        self.follower.call_once(|| drop(tokio::spawn(stop.clone().run_until_cancelled_owned(following))));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ring_state::{Command, Entry, SUPPORTED_VERSION};
+    use ring_types::{Name, RequestId, Timestamp};
+
+    use super::*;
+
+    fn apply(state: &mut State, command: Command) {
+        state.apply(state.revision().next(), &Entry { at: Timestamp(1), request: RequestId::NONE, command });
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_does_not_keep_rows_that_are_deleted_later() {
+        for level in [None, Some(SUPPORTED_VERSION)] {
+            let (mut state, name) = (State::default(), Name::new("shop").unwrap());
+            level.into_iter().for_each(|level| apply(&mut state, Command::RaiseLevel { level }));
+            apply(&mut state, Command::CreateNamespace { name: name.clone() });
+            let (digest, row) = (Digest::default(), Arc::downgrade(state.namespace(&name).unwrap()));
+            digest.of(state.clone()).await.unwrap();
+            apply(&mut state, Command::DeleteNamespace { name });
+            assert!(row.upgrade().is_some());
+
+            let current = state.clone();
+            digest.follow(move || current.clone(), &CancellationToken::new());
+            tokio::time::sleep(2 * FOLLOW_INTERVAL).await;
+            assert!(row.upgrade().is_none(), "{level:?}");
+            assert_eq!(digest.of(state.clone()).await.unwrap(), StateDigest::default().of(&state));
+        }
+    }
+}
