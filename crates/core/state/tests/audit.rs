@@ -100,6 +100,7 @@ fn a_long_list_is_cut_and_counted() {
     world.run(by_alice("deployment.apply", apply((0..count).map(one).collect())));
     let [line] = lines(&world.state)[..] else { panic!() };
     assert_eq!((line.record.objects.len(), line.record.more), (limits::OBJECTS_PER_AUDIT_LINE, 20));
+    assert!(line.record.objects.capacity() < count, "the line keeps memory for the omitted objects");
 }
 
 fn alone(count: usize) -> Command {

@@ -68,6 +68,8 @@ fn record(
 ) -> AuditRecord {
     let more = u32::try_from(objects.len().saturating_sub(limits::OBJECTS_PER_AUDIT_LINE)).unwrap_or(u32::MAX);
     objects.truncate(limits::OBJECTS_PER_AUDIT_LINE);
+    // The line stays for months, and would keep the space for all objects of its command.
+    objects.shrink_to_fit();
     AuditRecord { note, namespace, objects, more, refused, count: 1 }
 }
 

@@ -78,5 +78,6 @@ pub(crate) fn shorten(mut text: String) -> String {
         text.truncate(text.floor_char_boundary(limits::TIMELINE_MESSAGE_BYTES));
         text.push('…');
     }
+    text.shrink_to_fit();
     text
 }
