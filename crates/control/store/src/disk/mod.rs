@@ -46,10 +46,12 @@ const REPLAY_END: &[u8] = b"replay_end";
 /// Size of the write-ahead logs above which RocksDB flushes all column families. Otherwise a rarely written family would keep old
 /// logs forever.
 const WAL_LIMIT: u64 = 32 << 20;
-/// Size of a memtable. Nothing reads it, so its only use is to collect the writes for one file.
-const WRITE_BUFFER: usize = 2 << 20;
-/// The memtables of a column family that a slow disk can keep before writes have to wait.
-const WRITE_BUFFERS: i32 = 8;
+/// The column families with the size of a memtable, and the number of memtables that a slow disk can keep before writes have to wait.
+///
+/// Nothing reads a memtable, so its only use is to collect the writes for one file. Only files of the state overlap in many keys, so
+/// only their number causes much compaction.
+const FAMILIES: [(&str, usize, i32); 4] =
+    [(DEFAULT_COLUMN_FAMILY_NAME, 256 << 10, 2), (META, 256 << 10, 8), (LOG, 1 << 20, 16), (STATE, 2 << 20, 8)];
 /// Size of the block cache, which all column families share.
 ///
 /// The state and the latest log entries are in memory. So files are read only at startup and for members that were offline. Each
@@ -86,8 +88,7 @@ impl Disk {
         let mark = SyncMarker::open(dir.root())?;
         let was_synced = mark.read()?.unwrap_or_default();
         let cache = Cache::new_lru_cache(BLOCK_CACHE);
-        let families =
-            [DEFAULT_COLUMN_FAMILY_NAME, META, LOG, STATE].map(|name| ColumnFamilyDescriptor::new(name, family_options(&cache)));
+        let families = FAMILIES.map(|(name, size, count)| ColumnFamilyDescriptor::new(name, family_options(&cache, size, count)));
         let db = DB::open_cf_descriptors(&options(), &path, families).map_err(|e| open_error(&path, &e))?;
         let found = db.latest_sequence_number();
         if found < was_synced {
@@ -324,13 +325,13 @@ fn options() -> Options {
     options
 }
 
-fn family_options(cache: &Cache) -> Options {
+fn family_options(cache: &Cache, memtable_size: usize, memtables: i32) -> Options {
     let mut blocks = BlockBasedOptions::default();
     blocks.set_block_cache(cache);
     let mut options = Options::default();
     options.set_block_based_table_factory(&blocks);
-    options.set_write_buffer_size(WRITE_BUFFER);
-    options.set_max_write_buffer_number(WRITE_BUFFERS);
+    options.set_write_buffer_size(memtable_size);
+    options.set_max_write_buffer_number(memtables);
     options.set_compression_type(rocksdb::DBCompressionType::Lz4);
     options
 }
