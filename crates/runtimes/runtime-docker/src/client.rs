@@ -1,10 +1,11 @@
 //! The connection to the engine: opened on first use, reopened after a failure, with a timeout for every request.
 
 use std::future::Future;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bollard::errors::Error;
+use bollard::models::ImageInspect;
 use bollard::{API_DEFAULT_VERSION, ClientVersion, Docker};
 use hyper::Uri;
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
@@ -12,6 +13,7 @@ use ring_support::lock;
 use tokio::time::timeout;
 
 use crate::config::{DockerConfig, Engine};
+use crate::shared_reads::SharedReads;
 
 /// Timeout of a normal request.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -34,11 +36,13 @@ pub(crate) struct Client {
     connected: Mutex<Option<Docker>>,
     /// Held while a connection is opened, so that concurrent requests share it.
     connecting: tokio::sync::Mutex<()>,
+    /// The descriptions of images, by their reference.
+    pub(crate) images: SharedReads<Result<Result<ImageInspect, Arc<Error>>, RuntimeError>>,
 }
 
 impl Client {
     pub(crate) fn new(config: DockerConfig) -> Self {
-        Self { config, connected: Mutex::default(), connecting: tokio::sync::Mutex::default() }
+        Self { config, connected: Mutex::default(), connecting: tokio::sync::Mutex::default(), images: SharedReads::default() }
     }
 
     /// The connected engine, with the negotiated API version.

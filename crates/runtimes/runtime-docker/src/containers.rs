@@ -55,6 +55,8 @@ pub(crate) struct Containers {
 struct ContainerIds {
     by_instance: HashMap<InstanceId, String>,
     instances: HashMap<String, InstanceId>,
+    /// The first process of each container at its last inspection.
+    pids: HashMap<InstanceId, i64>,
 }
 
 impl ContainerIds {
@@ -64,7 +66,15 @@ impl ContainerIds {
         self.by_instance.insert(instance, id);
     }
 
+    fn set_pid(&mut self, instance: InstanceId, pid: Option<i64>) {
+        // The container can be removed during its inspection.
+        if self.by_instance.contains_key(&instance) {
+            self.pids.insert(instance, pid.unwrap_or_default());
+        }
+    }
+
     fn remove(&mut self, instance: InstanceId) {
+        self.pids.remove(&instance);
         if let Some(id) = self.by_instance.remove(&instance) {
             self.instances.remove(&id);
         }
@@ -95,7 +105,10 @@ impl Containers {
         for _ in 0..2 {
             let Some(id) = &self.id(instance).await? else { return Ok(None) };
             match self.inspect_container(id).await? {
-                Ok(container) => return Ok(Some(container)),
+                Ok(container) => {
+                    lock(&self.ids).set_pid(instance, container.state.as_ref().and_then(|state| state.pid));
+                    return Ok(Some(container));
+                }
                 Err(error) if status(&error) == Some(404) => self.forget(instance),
                 Err(error) => return Err(self.failed(&format!("instance {instance}"), &error)),
             }
@@ -186,6 +199,12 @@ impl Containers {
 
     pub(crate) fn cached_id(&self, instance: InstanceId) -> Option<String> {
         lock(&self.ids).by_instance.get(&instance).cloned()
+    }
+
+    /// The id of a container, and its first process at the last inspection.
+    pub(crate) fn last_process(&self, instance: InstanceId) -> Option<(String, i64)> {
+        let ids = lock(&self.ids);
+        ids.by_instance.get(&instance).cloned().zip(ids.pids.get(&instance).copied())
     }
 
     pub(crate) fn forget(&self, instance: InstanceId) {

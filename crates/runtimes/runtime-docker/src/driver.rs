@@ -253,7 +253,7 @@ impl Runtime for DockerRuntime {
         if !self.containers.is_local() {
             return Ok(None);
         }
-        Ok(self.containers.inspect(instance).await?.as_ref().and_then(process::identify))
+        process::find(&self.containers, instance).await
     }
 
     async fn wait_ended(&self, process: &str) {

@@ -56,6 +56,7 @@ mod process;
 mod pulls;
 mod rotation;
 mod secret_files;
+mod shared_reads;
 mod sockets;
 mod start;
 mod state;

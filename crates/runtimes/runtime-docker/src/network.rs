@@ -20,6 +20,7 @@ use ring_types::{InstanceId, NetworkMode, StartFailure};
 use crate::client::{Client, error_message, status};
 use crate::containers::Containers;
 use crate::labels;
+use crate::shared_reads::SharedReads;
 
 /// Label of the networks that ring creates.
 const LABEL: &str = "ring_network";
@@ -31,6 +32,10 @@ pub(crate) struct Networks {
     change_lock: tokio::sync::Mutex<()>,
     uses: Arc<Mutex<NetworkUses>>,
     cleaned: AtomicBool,
+    provided: SharedReads<Result<(), RuntimeError>>,
+    is_unique: SharedReads<Result<bool, RuntimeError>>,
+    /// Whether all running containers of a network are also in the cluster network.
+    is_in_cluster: SharedReads<Result<bool, RuntimeError>>,
 }
 
 #[derive(Default)]
@@ -195,6 +200,15 @@ async fn list(client: &Client, filters: HashMap<String, Vec<String>>) -> Result<
     client.request(|docker| async move { docker.list_networks(Some(options)).await }).await
 }
 
+/// Calls [`ensure`] once for all containers that wait for the network.
+pub(crate) async fn provide(containers: &Containers, name: &str, mtu: Option<u16>) -> Result<(), RuntimeError> {
+    let request = async {
+        let _lock = containers.networks.lock().await;
+        ensure(containers, name, mtu).await
+    };
+    containers.networks.provided.read(name, Box::pin(request)).await
+}
+
 /// Ensures that exactly one network with this name exists. Older engines can create duplicates for concurrent requests and then
 /// reject the ambiguous name. One agent never sends concurrent requests. Several agents on one engine all keep the oldest
 /// network. `mtu` applies only to a subnet of the cluster network.
@@ -226,8 +240,8 @@ fn bridge(name: &str) -> NetworkCreateRequest {
 }
 
 /// Whether exactly one network with this name exists.
-pub(crate) async fn is_unique(client: &Client, name: &str) -> Result<bool, RuntimeError> {
-    Ok(find_by_name(client, name).await?.len() == 1)
+pub(crate) async fn is_unique(containers: &Containers, name: &str) -> Result<bool, RuntimeError> {
+    containers.networks.is_unique.read(name, async { Ok(find_by_name(&containers.client, name).await?.len() == 1) }).await
 }
 
 /// Whether a network with this name exists. Removes duplicates, except those in use, which the engine protects.

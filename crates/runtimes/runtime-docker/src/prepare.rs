@@ -54,8 +54,7 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
     if (!network_exists? || image.may_be_fetched)
         && let Some(name) = network::name_for(workload)
     {
-        let _lock = containers.networks.lock().await;
-        network::ensure(containers, &name, workload.network.as_ref().map(|attachment| attachment.mtu)).await?;
+        network::provide(containers, &name, workload.network.as_ref().map(|attachment| attachment.mtu)).await?;
     }
     other_nodes::check_writers(containers, workload, &mounts).await?;
     mounts::ensure_volumes(client, config, workload).await?;
@@ -133,7 +132,7 @@ fn earlier_result(container: ContainerInspectResponse) -> Prepared {
 /// Whether the network of the workload exists.
 async fn has_network(containers: &Containers, workload: &Workload) -> Result<bool, RuntimeError> {
     match network::name_for(workload) {
-        Some(name) => network::is_unique(&containers.client, &name).await,
+        Some(name) => network::is_unique(containers, &name).await,
         None => Ok(true),
     }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bollard::models::ContainerInspectResponse;
-use ring_runtime::MemoryUser;
+use ring_runtime::{MemoryUser, RuntimeError};
 use ring_runtime_host::memory;
 use ring_runtime_host::proc::{self, ProcessId, wait_exit};
 use ring_types::InstanceId;
@@ -20,14 +20,23 @@ const USUAL_GROUPS: [&str; 4] =
     ["system.slice/docker-ID.scope", "docker/ID", "machine.slice/libpod-ID.scope", "libpod_parent/libpod-ID"];
 
 /// The first process of a running container of this host, as `PID:START`.
-pub(crate) fn identify(container: &ContainerInspectResponse) -> Option<String> {
-    let pid = i32::try_from(container.state.as_ref()?.pid?).ok()?;
-    let process = ProcessId::from_pid(pid)?;
-    // An agent in a container has other process ids than the engine. The control group shows that this is the right process.
-    proc::cgroups(pid).contains(container.id.as_deref()?).then(|| format!("{pid}:{}", process.start))
+pub(crate) async fn find(containers: &Containers, instance: InstanceId) -> Result<Option<String>, RuntimeError> {
+    let last = || containers.last_process(instance).and_then(|(id, pid)| identify(&id, pid));
+    // The agent asks directly after an inspection, so this usually needs no request.
+    if let Some(process) = last() {
+        return Ok(Some(process));
+    }
+    Ok(containers.inspect(instance).await?.and_then(|_| last()))
 }
 
-/// Waits until a result of [`identify`] has certainly ended.
+fn identify(container: &str, pid: i64) -> Option<String> {
+    let pid = i32::try_from(pid).ok()?;
+    let process = ProcessId::from_pid(pid)?;
+    // An agent in a container has other process ids than the engine. The control group shows that this is the right process.
+    proc::cgroups(pid).contains(container).then(|| format!("{pid}:{}", process.start))
+}
+
+/// Waits until a result of [`find`] has certainly ended.
 pub(crate) async fn wait_ended(identity: &str) {
     let Some(process) = parse(identity) else { return std::future::pending().await };
     wait_exit(process).await;
@@ -89,8 +98,6 @@ fn parse(identity: &str) -> Option<ProcessId> {
 
 #[cfg(test)]
 mod tests {
-    use bollard::models::ContainerState;
-
     use super::*;
 
     #[test]
@@ -102,7 +109,6 @@ mod tests {
 
     #[test]
     fn another_process_with_the_id_of_a_container_is_not_watched() {
-        let state = Some(ContainerState { pid: Some(std::process::id().into()), ..ContainerState::default() });
-        assert_eq!(identify(&ContainerInspectResponse { id: Some("ab".repeat(32)), state, ..Default::default() }), None);
+        assert_eq!(identify(&"ab".repeat(32), std::process::id().into()), None);
     }
 }

@@ -3,6 +3,8 @@
 //! The image store of containerd pulls no layer that it has unpacked for another image, even if that image has it in another
 //! compression. Docker runs such an image, but describes it without layers and settings.
 
+use std::sync::Arc;
+
 use bollard::Docker;
 use bollard::errors::Error;
 use bollard::models::{ContainerCreateBody, HostConfig, ImageConfig, ImageInspect};
@@ -16,7 +18,11 @@ use crate::client::{Client, FILES_TIMEOUT, status};
 use crate::containers::Containers;
 
 /// An image without its packed layers has neither `root_fs` nor `config`.
-pub(crate) async fn inspect(client: &Client, reference: &str) -> Result<Result<ImageInspect, Error>, RuntimeError> {
+pub(crate) async fn inspect(client: &Client, reference: &str) -> Result<Result<ImageInspect, Arc<Error>>, RuntimeError> {
+    client.images.read(reference, Box::pin(async { Ok(request(client, reference).await?.map_err(Arc::new)) })).await
+}
+
+async fn request(client: &Client, reference: &str) -> Result<Result<ImageInspect, Error>, RuntimeError> {
     let request = client.request(|docker| async move {
         match docker.inspect_image(reference).await {
             // The library rejects the empty `RootFS`.
@@ -37,7 +43,7 @@ async fn inspect_leniently(client: &Client, reference: &str) -> Result<ImageInsp
 
 /// The user, the command and the health check of an image.
 pub(crate) async fn settings(containers: &Containers, image: &str) -> Result<Result<ImageConfig, Error>, RuntimeError> {
-    match inspect(&containers.client, image).await? {
+    match request(&containers.client, image).await? {
         Ok(ImageInspect { root_fs: None, config: None, .. }) => {}
         answer => return Ok(answer.map(|found| found.config.unwrap_or_default())),
     }

@@ -29,7 +29,8 @@ pub(crate) async fn connect(containers: &Containers, workload: &Workload) -> Res
     }
     let name = &labels::network_name(&workload.spec.namespace);
     let filters = HashMap::from([("network".to_owned(), vec![name.clone()]), ("status".to_owned(), vec!["running".to_owned()])]);
-    if containers.list(filters).await?.iter().all(is_in_cluster) {
+    let request = async { Ok(containers.list(filters).await?.iter().all(is_in_cluster)) };
+    if containers.networks.is_in_cluster.read(name, request).await? {
         return Ok(());
     }
     let Some(container) = containers.inspect(workload.instance).await? else { return Ok(()) };
