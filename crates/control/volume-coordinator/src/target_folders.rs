@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use ring_restic::{Access, KnownFolders, Progress, Target};
 use ring_state::BackupCommand;
+use ring_support::threads;
 use ring_types::{BackupLocation, Feature, Name};
-use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -45,10 +45,11 @@ pub(crate) async fn survey(cluster: Cluster, folders: KnownFolders) {
 }
 
 async fn look(cluster: Cluster, folders: KnownFolders, path: String) {
-    let (folder, (sender, result)) = (Target::Folder(path.clone().into()), oneshot::channel());
-    // The stop of the node would wait for a blocking task on a mount that hangs.
-    std::thread::spawn(move || sender.send(folders.check(&folder, Access::Read, 0, &Progress::default()).ok()));
-    if let Ok(Some(depth)) = result.await {
+    let folder = Target::Folder(path.clone().into());
+    let checking = threads::start("backup-folder", move || folders.check(&folder, Access::Read, 0, &Progress::default()).ok());
+    if let Ok(checking) = checking
+        && let Ok(Some(depth)) = checking.await
+    {
         cluster.note_mount(&BackupLocation::Folder { path }, depth).await;
     }
 }

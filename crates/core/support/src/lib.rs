@@ -4,6 +4,7 @@ pub mod files;
 pub mod http1;
 pub mod locks;
 pub mod quota;
+pub mod threads;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

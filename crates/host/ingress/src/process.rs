@@ -80,7 +80,7 @@ fn run(path: &Path, identity: String) -> io::Result<()> {
     let Identity { settings, network_dir, .. } = serde_json::from_str(&identity)?;
     let max_connections = privileges::raise_descriptor_limit();
     // This runtime starts no thread.
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let runtime = ring_support::threads::runtime(&mut tokio::runtime::Builder::new_current_thread())?;
     let files = runtime.block_on(Files::open(path, &network_dir))?;
     let logs = settings.access_log.then(|| privileges::own_directory(&path.join(crate::directory::LOGS))).transpose()?;
     let record = File::options().read(true).write(true).create(true).truncate(false).open(path.join(FOREIGN_PORTS))?;

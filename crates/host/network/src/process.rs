@@ -51,7 +51,7 @@ fn run(path: &Path, identity: Identity) -> io::Result<()> {
     let maximum = getrlimit(Resource::Nofile).maximum;
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     // The main loop has its own thread, so its disk access does not delay DNS and probes.
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    let runtime = ring_support::threads::runtime(tokio::runtime::Builder::new_multi_thread().worker_threads(1))?;
     let result = runtime.block_on(serve(path, dir, identity, &pid));
     // The next process needs the ports as soon as it has the lock.
     runtime.shutdown_timeout(ROUND);

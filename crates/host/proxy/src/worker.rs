@@ -35,7 +35,7 @@ impl WorkerThread {
         let stop = CancellationToken::new();
         let stopped = stop.clone();
         let thread = thread::Builder::new().name(format!("proxy-{index}")).spawn(move || {
-            let runtime = match Builder::new_current_thread().enable_all().build() {
+            let runtime = match ring_support::threads::runtime(&mut Builder::new_current_thread()) {
                 Ok(runtime) => runtime,
                 Err(error) => return drop(report.send(Err(error))),
             };

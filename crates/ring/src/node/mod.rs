@@ -138,7 +138,7 @@ pub(super) fn run(settings: &NodeSettings, command: NodeCommand) -> ExitCode {
     let _export = logging::start_with_telemetry(settings, &command);
     #[cfg(feature = "jemalloc")]
     release_free_memory();
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(workers()).enable_all().build();
+    let runtime = ring_support::threads::runtime(tokio::runtime::Builder::new_multi_thread().worker_threads(workers()));
     match runtime.context("cannot start the async runtime").and_then(|runtime| runtime.block_on(dispatch(settings, command))) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

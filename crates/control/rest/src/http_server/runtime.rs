@@ -42,7 +42,8 @@ impl ApiRuntime {
     fn threads(&self) -> Option<&Handle> {
         let runtime = self.runtime.get_or_init(|| {
             let threads = Handle::current().metrics().num_workers();
-            let built = Builder::new_multi_thread().worker_threads(threads).thread_name("ring-api").enable_all().build();
+            let built =
+                ring_support::threads::runtime(Builder::new_multi_thread().worker_threads(threads).thread_name("ring-api"));
             built.inspect_err(|error| tracing::warn!("failed to start the API runtime: {error}")).ok()
         });
         runtime.as_ref().map(Runtime::handle)

@@ -20,6 +20,7 @@ use ring_ca::registry_credentials;
 use ring_state::{
     ApplyConfig, ApplyDeployment, ApplyRelease, Command, DeploymentChange, DeploymentOutcome, ReleaseCommand, Reply, State,
 };
+use ring_support::threads::compute;
 use ring_types::{ConfigId, DeploymentId, Feature, Kind, Name, Span, Specification, VolumeDriver, VolumeId};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -122,7 +123,7 @@ async fn apply_deployments(
         let (command, complete_apply) = (build(&view.state)?, view.state.has(Feature::SecretsInApply));
         view.state.check_version(&command).filter(|_| !values.is_empty()).map_or(Ok(()), Err)?;
         // Placement of many instances takes long, so it must not block an async thread.
-        let planned = tokio::task::spawn_blocking(move || plan::plan(&view.state, &manifest, &request, command));
+        let planned = compute(move || plan::plan(&view.state, &manifest, &request, command));
         let mut plan = planned.await.map_err(ApiError::internal)??;
         (plan.reruns, plan.complete_apply) = (rerun, complete_apply);
         plan.release = plan.release.map(hide_omitted);

@@ -5,6 +5,7 @@ use ring_api::errors::ErrorCode;
 use ring_api::model::{KeyRotation, ObjectReply};
 use ring_ca::{keyring, rekey};
 use ring_state::{Command, NewDataKey, State};
+use ring_support::threads::compute;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -49,7 +50,7 @@ async fn rotate_data_key(
 /// Checks all encrypted values. Many values take long, so the check must not block an async thread.
 async fn rotation(app: &App, state: State) -> Result<KeyRotation> {
     let secret = app.secret.clone();
-    let task = tokio::task::spawn_blocking(move || {
+    let task = compute(move || {
         let current = state.current_data_key();
         let left: Vec<_> = state.values_with_old_keys().collect();
         KeyRotation {

@@ -6,6 +6,7 @@ use axum::extract::State as Shared;
 use axum::response::Response;
 use ring_api::model;
 use ring_state::State;
+use ring_support::threads::compute;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -61,7 +62,7 @@ impl EventSource for OverviewFollower {
             let (sent, caller) = (self.sent.replace(state.clone()), self.caller.clone());
             // Thousands of rows take long, so they must not block an async thread.
             let encode = move || view::overview(&state, sent.as_ref(), &caller).map(|one| StreamItem::named("update", &one));
-            if let Some(item) = tokio::task::spawn_blocking(encode).await.unwrap_or(Some(StreamItem::Stop)) {
+            if let Some(item) = compute(encode).await.unwrap_or(Some(StreamItem::Stop)) {
                 return item;
             }
         }

@@ -5,6 +5,7 @@ use ring_api::errors::ErrorCode;
 use ring_api::model::{OpenProblem, PutSilence, Silence};
 use ring_api::problem::Problem;
 use ring_state::{Command, ProblemCommand, State, Subject, Symptom};
+use ring_support::threads::compute;
 use ring_types::{Name, Rule, Span, SubjectKind};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
@@ -35,7 +36,7 @@ async fn list_problems(
 ) -> Result<Json<Vec<OpenProblem>>> {
     caller.require_filtered_namespaces(&query)?;
     let is_wanted = namespace_filter(caller.clone(), &query);
-    let list = tokio::task::spawn_blocking(move || {
+    let list = compute(move || {
         let is_visible =
             |one: &Symptom| view::may_read(&caller, &one.subject) && one.subject.namespace.as_ref().is_none_or(&is_wanted);
         let now = app.store.now();

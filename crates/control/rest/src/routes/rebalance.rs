@@ -5,6 +5,7 @@ use ring_api::model::{Move, MoveState, Rebalance, RebalanceRequest};
 use ring_api::query;
 use ring_planner::PlannedMove;
 use ring_state::{Command, Instance, MigrationRequest, Rebalance as Wanted, State};
+use ring_support::threads::compute;
 use ring_types::{Goal, NodeId, Rule, Span};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
@@ -64,7 +65,7 @@ fn deadline(body: RebalanceRequest) -> Result<Span> {
 /// The plan checks all instances, so it must not block an async thread.
 async fn plan(state: &State) -> Result<Vec<PlannedMove>> {
     let state = state.clone();
-    let planning = tokio::task::spawn_blocking(move || ring_planner::rebalance(&state));
+    let planning = compute(move || ring_planner::rebalance(&state));
     planning.await.map_err(|_| ApiError::internal("the planner failed to plan the migrations"))
 }
 

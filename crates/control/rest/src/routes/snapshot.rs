@@ -8,6 +8,7 @@ use axum::extract::State as Shared;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use ring_support::threads;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -17,7 +18,7 @@ use utoipa_axum::routes;
 
 use crate::auth::Caller;
 use crate::commit::RequestContext;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use crate::state_view::StateView;
 use crate::{App, audit, clock};
 
@@ -49,7 +50,7 @@ async fn get_snapshot(
     let (to, pieces) = mpsc::channel(WAITING);
     let (store, stop) = (app.store.clone(), app.stop.clone());
     let runtime = Handle::current();
-    tokio::task::spawn_blocking(move || {
+    let export = move || {
         let mut out = ChunkWriter { to, gathered: Vec::with_capacity(PIECE), runtime, stop };
         if let Err(error) = store.backup(clock::now(), env!("CARGO_PKG_VERSION"), &mut out) {
             tracing::warn!(%error, "the download of a snapshot failed");
@@ -57,7 +58,8 @@ async fn get_snapshot(
             let _ = out.to.blocking_send(Err(error));
         }
         drop(slot);
-    });
+    };
+    threads::start("snapshot", export).map_err(ApiError::internal)?;
     let body = Body::from_stream(ReceiverStream::new(pieces));
     Ok(([(CONTENT_TYPE, "application/octet-stream")], body).into_response())
 }

@@ -4,6 +4,7 @@ use ring_api::model::{Certificate, CertificateStatus};
 use ring_ca::certificates::{CertificateInfo, describe, served_pem};
 use ring_ca::pki::SecretKey;
 use ring_state::{State, TlsHost};
+use ring_support::threads::compute;
 use ring_types::{Name, Span, Timestamp};
 
 use super::dns_zone::with_zone;
@@ -22,7 +23,7 @@ pub(crate) async fn certificates(
     state: State,
     is_visible: impl Fn(&Name) -> bool + Send + 'static,
 ) -> Result<Vec<Certificate>, ApiError> {
-    let task = tokio::task::spawn_blocking(move || {
+    let task = compute(move || {
         let (now, has_ingress) = (clock::now(), state.ingress_nodes().next().is_some());
         let convert = |host: TlsHost| {
             if let Some(secret) = &host.secret {

@@ -25,7 +25,7 @@ pub(super) struct AsyncThread {
 
 impl AsyncThread {
     fn start(name: &str) -> io::Result<Self> {
-        let runtime = Builder::new_current_thread().thread_name(format!("{name}-io")).enable_all().build()?;
+        let runtime = ring_support::threads::runtime(Builder::new_current_thread().thread_name(format!("{name}-io")))?;
         let (handle, (stop, stopped)) = (runtime.handle().clone(), oneshot::channel());
         let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || drop(runtime.block_on(stopped)))?;
         Ok(Self { handle, running: Some((stop, thread)) })

@@ -80,7 +80,7 @@ impl Disks {
             requests,
             queue: queue.into(),
             latest_prune: Mutex::default(),
-            gauge: Arc::new(measurements::of_directory),
+            gauge: measurements::gauge(measurements::of_directory),
         }
     }
 

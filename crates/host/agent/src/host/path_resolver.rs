@@ -5,13 +5,14 @@
 //! pool of the async runtime, which also writes the ledger and would wait for them on shutdown.
 
 use std::collections::HashMap;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use std::{io, thread};
 
 use futures::FutureExt;
 use futures::future::Shared;
+use ring_support::threads;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -61,13 +62,11 @@ impl<T: Clone + Send + Sync + 'static> PathResolver<T> {
         if let Some(running) = all.get(path) {
             return Ok(running.clone());
         }
-        let (sender, receiver) = oneshot::channel();
         let (resolve, running, own) = (Arc::clone(&self.resolve), Arc::clone(&self.running), path.to_owned());
-        thread::Builder::new().name("host-path".to_owned()).spawn(move || {
+        let receiver = threads::start("host-path", move || {
             let resolved = resolve(&own).map_err(Arc::new);
             ring_support::lock(&running).remove(&own);
-            // The request may have ended.
-            let _ = sender.send(resolved);
+            resolved
         })?;
         let receiver = receiver.shared();
         all.insert(path.to_owned(), receiver.clone());

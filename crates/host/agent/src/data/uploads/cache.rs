@@ -7,13 +7,14 @@ use bytes::{Buf as _, Bytes};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use ring_folder_copy::upload::Unpacked;
 use ring_runtime::{BlobStream, ImageSource, RuntimeError};
+use ring_support::threads;
 use ring_types::image::{Blob, StoredRef};
 use ring_types::{MountSpec, Name};
 use serde::Deserialize;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
-use super::{Uploads, blocking, failed};
+use super::{Uploads, failed};
 
 /// Bytes in the config of an upload.
 const MAX_CONFIG: u64 = 8 << 20;
@@ -47,7 +48,8 @@ impl Uploads {
         created.map_err(|error| failed(mount, format_args!("cannot create {}: {error}", self.unpacked.display())))?;
         let transfer = Transfer { image, tokio: Handle::current(), cancelled: CancellationToken::new(), error: Cell::new(None) };
         let (_cancel, unpacked, mount) = (transfer.cancelled.clone().drop_guard(), unpacked.clone(), mount.clone());
-        blocking(move || {
+        // The download needs the pool for each part, so this work must not wait in it.
+        let filling = threads::start("upload", move || {
             // The thread keeps the lock, because it outlives a cancelled preparation.
             let _lock = lock;
             transfer.fill(&unpacked).map_err(|cause| {
@@ -55,8 +57,9 @@ impl Uploads {
                 let _ = unpacked.delete();
                 transfer.error.take().unwrap_or_else(|| failed(&mount, cause))
             })
-        })
-        .await?
+        });
+        let filling = filling.map_err(|error| RuntimeError::other(format!("cannot start a thread: {}", error.kind())))?;
+        filling.await.map_err(|_| RuntimeError::other("internal error of the agent: see its log"))?
     }
 }
 

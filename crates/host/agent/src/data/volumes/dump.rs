@@ -9,9 +9,9 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use ring_restic::{Draft, Repository};
 use ring_runtime::{ExecEvent, ExecInput as _, ExecRequest, ExecSession, Runtime, RuntimeErrorKind, StoredVolume};
+use ring_support::threads;
 use ring_types::{BackupPolicy, Span};
 use tokio::sync::oneshot;
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -84,7 +84,8 @@ pub(super) fn store(job: &Job, session: ExecSession, limit: Span, repository: &m
 async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Result<Option<Doubt>, String> {
     let (mut has_output, mut errors, (mut inspector, copy)) = (false, Vec::new(), pipe::open());
     let mut client_error = None;
-    let inspection = spawn_blocking(move || inspect(copy));
+    let inspection = threads::start("dump", move || inspect(copy))
+        .map_err(|error| format!("cannot start a thread: {}: try again", error.kind()))?;
     let silent =
         |_| format!("the dump command has printed nothing for {limit}: check whether it waits for a lock, or raise max_pause");
     // Only the dump itself counts, because a command can repeat a message while it waits.

@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use ring_proto::agent::v1::{VolumeData, VolumeSizes};
 use ring_runtime::StoredVolume;
-use tokio::sync::{oneshot, watch};
+use ring_support::threads;
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::size_cache::Entry;
@@ -60,9 +61,8 @@ fn request(context: &Arc<Context>, volume: StoredVolume) -> Option<watch::Receiv
 async fn measure(context: &Context, volume: &StoredVolume) -> Result<Entry> {
     let _turn = context.volumes.sizes.turn.lock().await;
     let (_, folder) = folder::find(context, volume).await?;
-    let (start, (done, result)) = (Instant::now(), oneshot::channel());
-    // A thread of the blocking pool would delay the shutdown of the agent.
-    std::thread::Builder::new().name("volume-size".into()).spawn(move || done.send(ring_folder_copy::measure(&folder.path)))?;
+    let start = Instant::now();
+    let result = threads::start("volume-size", move || ring_folder_copy::measure(&folder.path))?;
     let size = result.await?.inspect_err(|error| tracing::debug!(%volume, %error, "cannot read the files of a volume"));
     Ok(Entry { bytes: size.ok().map(|size| size.disk), valid_until: Some(Instant::now() + start.elapsed() * VALIDITY) })
 }

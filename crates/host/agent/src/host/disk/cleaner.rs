@@ -67,7 +67,7 @@ impl Disks {
 
     /// Deletes archived output while its disk has pressure. It precedes the images, because a rollback can need those.
     async fn shrink_archive(&self) {
-        let Some(space) = self.space_of(self.data_dir.clone()).await else { return };
+        let Some(space) = self.space_of(&self.data_dir).await else { return };
         let (limits, had_pressure) = (self.rules.thresholds(space.total), *self.pressure.borrow());
         if limits.has_pressure(space.free, had_pressure) {
             self.archive.free(limits.pressure_until.saturating_sub(space.free)).await;

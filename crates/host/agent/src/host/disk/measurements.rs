@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::time::Duration;
 
 use ring_proto::agent::v1 as wire;
 use ring_types::RuntimeKind;
+
+use crate::host::path_resolver::PathResolver;
 
 /// The size of a file system in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,7 +19,14 @@ pub(super) struct Space {
     pub(super) free: u64,
 }
 
-pub(super) type Gauge = Arc<dyn Fn(&Path) -> Option<Space> + Send + Sync>;
+/// Timeout of one measurement. A file system on a file server can hang.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(super) type Gauge = PathResolver<Option<Space>>;
+
+pub(super) fn gauge(measure: impl Fn(&Path) -> Option<Space> + Send + Sync + 'static) -> Gauge {
+    PathResolver::new(move |path| Ok(measure(path)), TIMEOUT)
+}
 
 pub(super) fn of_directory(path: &Path) -> Option<Space> {
     let (device, found) = (std::fs::metadata(path).ok()?.dev(), rustix::fs::statvfs(path).ok()?);

@@ -1,20 +1,16 @@
 //! Measures the free space of the file systems that the agent and the engines write to.
 
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ring_types::RuntimeKind;
-use tokio::task::spawn_blocking;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::measurements::{Measured, Space};
 use super::request::Request;
 use super::{Disks, lock};
 
 const INTERVAL: Duration = Duration::from_secs(5);
-/// Timeout of one measurement. A file system on a file server can hang.
-const TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Disks {
     /// Measures the disks and saves the records periodically. Never returns.
@@ -31,7 +27,7 @@ impl Disks {
         let had_pressure = *self.pressure.borrow();
         let mut disks: Vec<Measured> = Vec::new();
         for path in self.directories() {
-            let Some(space) = self.space_of(path.clone()).await else { continue };
+            let Some(space) = self.space_of(&path).await else { continue };
             if disks.iter().all(|known| known.space.device != space.device) {
                 let limits = self.rules.thresholds(space.total);
                 let (pressure, low) = (limits.has_pressure(space.free, had_pressure), space.free < limits.clean_below);
@@ -60,7 +56,7 @@ impl Disks {
     pub(super) async fn image_space(&self, runtime: RuntimeKind) -> Option<Space> {
         self.update_directories();
         let path = lock(&self.measurements).directories.get(&runtime)?.first()?.clone();
-        self.space_of(path).await
+        self.space_of(&path).await
     }
 
     fn directories(&self) -> Vec<PathBuf> {
@@ -75,8 +71,7 @@ impl Disks {
         lock(&self.measurements).directories.extend(found.filter(|(_, paths)| !paths.is_empty()));
     }
 
-    pub(super) async fn space_of(&self, path: PathBuf) -> Option<Space> {
-        let gauge = Arc::clone(&self.gauge);
-        timeout(TIMEOUT, spawn_blocking(move || gauge(&path))).await.ok()?.ok()?
+    pub(super) async fn space_of(&self, path: &Path) -> Option<Space> {
+        self.gauge.resolve(path).await.ok()?
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use async_trait::async_trait;
+use futures::FutureExt as _;
 use futures::stream::BoxStream;
 use ring_proto::agent::v1::question::PruneImages;
 use ring_runtime::{
@@ -157,7 +158,7 @@ impl Run {
         let driver = Driver(Arc::clone(engine), FakeRuntime::new(RuntimeKind::Docker));
         let mut disks = Disks::open(dir.path(), rules, vec![Arc::new(driver)]);
         let engine = Arc::clone(engine);
-        disks.gauge = Arc::new(move |_| Some(Space { device: 1, total: TOTAL, free: engine.free() }));
+        disks.gauge = measurements::gauge(move |_| Some(Space { device: 1, total: TOTAL, free: engine.free() }));
         let disks = Arc::new(disks);
         let shared = Arc::clone(&disks);
         Self { disks, cleaner: tokio::spawn(async move { shared.clean_periodically(Vec::new).await }) }
@@ -317,8 +318,9 @@ async fn archived_output_is_deleted_only_under_pressure_and_before_images() {
     let mut disks = Disks::open(node.dir.path(), DiskRules::default(), vec![Arc::new(driver)]);
     let (measured, file) = (Arc::clone(&engine), node.path(1));
     // The file takes 200 bytes of the simulated disk.
-    disks.gauge =
-        Arc::new(move |_| Some(Space { device: 1, total: TOTAL, free: measured.free() - 200 * u64::from(file.exists()) }));
+    disks.gauge = measurements::gauge(move |_| {
+        Some(Space { device: 1, total: TOTAL, free: measured.free() - 200 * u64::from(file.exists()) })
+    });
     let disks = Arc::new(disks);
     let shared = Arc::clone(&disks);
     let run = Run { disks, cleaner: tokio::spawn(async move { shared.clean_periodically(Vec::new).await }) };
@@ -331,4 +333,22 @@ async fn archived_output_is_deleted_only_under_pressure_and_before_images() {
     engine.other.store(590, Relaxed);
     run.routine().await;
     assert_eq!((node.path(1).exists(), engine.names().len()), (false, 2));
+}
+
+#[tokio::test]
+async fn repeated_measurements_of_a_hanging_disk_share_one_thread() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut disks = Disks::open(dir.path(), DiskRules::default(), Vec::new());
+    let (answer, answers) = std::sync::mpsc::channel();
+    let answers = Mutex::new(answers);
+    disks.gauge = measurements::gauge(move |_| lock(&answers).recv().ok());
+    for _ in 0..3 {
+        assert!(disks.space_of(dir.path()).now_or_never().is_none());
+    }
+    let mut last = std::pin::pin!(disks.space_of(dir.path()));
+    assert!(futures::poll!(&mut last).is_pending());
+    // An abandoned measurement with a thread of its own would take the only answer.
+    let space = Space { device: 1, total: TOTAL, free: 1 };
+    answer.send(space).unwrap();
+    assert_eq!(last.await, Some(space));
 }
