@@ -15,11 +15,12 @@ const FOLLOW_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) struct Digest {
     last: Arc<Mutex<StateDigest>>,
     follower: Once,
+    interval: Duration,
 }
 
 impl Default for Digest {
     fn default() -> Self {
-        Self { last: Arc::default(), follower: Once::new() }
+        Self { last: Arc::default(), follower: Once::new(), interval: FOLLOW_INTERVAL }
     }
 }
 
@@ -31,10 +32,10 @@ impl Digest {
 
     /// Follows the `current` state until `stop`. Only the first call has an effect.
     pub(crate) fn follow(&self, current: impl Fn() -> State + Send + 'static, stop: &CancellationToken) {
-        let last = Arc::clone(&self.last);
+        let (last, interval) = (Arc::clone(&self.last), self.interval);
         let following = async move {
             loop {
-                tokio::time::sleep(FOLLOW_INTERVAL).await;
+                tokio::time::sleep(interval).await;
                 let mut last = Arc::clone(&last).lock_owned().await;
                 let state = current();
                 if !last.is_at(state.revision()) {
@@ -57,20 +58,26 @@ mod tests {
         state.apply(state.revision().next(), &Entry { at: Timestamp(1), request: RequestId::NONE, command });
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn a_request_does_not_keep_rows_that_are_deleted_later() {
         for level in [None, Some(SUPPORTED_VERSION)] {
             let (mut state, name) = (State::default(), Name::new("shop").unwrap());
             level.into_iter().for_each(|level| apply(&mut state, Command::RaiseLevel { level }));
             apply(&mut state, Command::CreateNamespace { name: name.clone() });
-            let (digest, row) = (Digest::default(), Arc::downgrade(state.namespace(&name).unwrap()));
+            let digest = Digest { interval: Duration::from_millis(1), ..Digest::default() };
+            let row = Arc::downgrade(state.namespace(&name).unwrap());
             digest.of(state.clone()).await.unwrap();
             apply(&mut state, Command::DeleteNamespace { name });
             assert!(row.upgrade().is_some());
 
-            let current = state.clone();
-            digest.follow(move || current.clone(), &CancellationToken::new());
-            tokio::time::sleep(2 * FOLLOW_INTERVAL).await;
+            let (current, (asked, mut rounds)) = (state.clone(), tokio::sync::watch::channel(0));
+            let counted = move || {
+                asked.send_modify(|round| *round += 1);
+                current.clone()
+            };
+            digest.follow(counted, &CancellationToken::new());
+            // The second round starts after the first one has advanced the digest.
+            tokio::time::timeout(Duration::from_secs(30), rounds.wait_for(|round| *round >= 2)).await.unwrap().unwrap();
             assert!(row.upgrade().is_none(), "{level:?}");
             assert_eq!(digest.of(state.clone()).await.unwrap(), StateDigest::default().of(&state));
         }

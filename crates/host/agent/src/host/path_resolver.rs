@@ -88,7 +88,7 @@ mod tests {
             move |path| {
                 counted.fetch_add(1, Ordering::SeqCst);
                 while path == Path::new("/hung") {
-                    thread::park();
+                    std::thread::park();
                 }
                 Ok(path.to_owned())
             },
