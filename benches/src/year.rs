@@ -152,7 +152,7 @@ impl Year<'_> {
                 self.fleet.restart(agent..agent + 1);
             }
             self.runtime.block_on(self.user.wait_until_done())?;
-            // The leader keeps the state of the last request for its digest, so this must be equally old in all tenths.
+            // The status makes the leader keep a digest of its state, as in a cluster with users.
             self.runtime.block_on(self.user.read("/cluster", 1))?;
             self.fleet.runtimes().iter().for_each(FakeRuntime::forget_history);
             // Each compaction shrinks the database, so a single value would be arbitrary.
@@ -191,9 +191,15 @@ impl Year<'_> {
             ("list of all deployments, ms", read("/deployments")?),
             ("cluster status, ms", read("/cluster")?),
             ("metrics, ms", read("/metrics")?),
-            ("snapshot, MB", megabytes(self.runtime.block_on(self.user.read("/cluster/snapshot", 1))?.1 as u64)),
+            ("snapshot, MB", megabytes(self.snapshot_size()?)),
             ("restart of a control node, ms", median_ms((0..CONTROL_RESTARTS).map(|_| self.restart()).collect::<Result<_>>()?)),
         ])
+    }
+
+    fn snapshot_size(&self) -> Result<u64> {
+        let (_, size) = self.runtime.block_on(self.user.read("/cluster/snapshot", 1))?;
+        ensure!(size > 0, "the snapshot is empty");
+        Ok(size as u64)
     }
 
     /// The time from the start of a killed follower to its first linearizable read.
