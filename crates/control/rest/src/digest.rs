@@ -62,7 +62,9 @@ mod tests {
     async fn a_request_does_not_keep_rows_that_are_deleted_later() {
         for level in [None, Some(SUPPORTED_VERSION)] {
             let (mut state, name) = (State::default(), Name::new("shop").unwrap());
-            level.into_iter().for_each(|level| apply(&mut state, Command::RaiseLevel { level }));
+            if let Some(level) = level {
+                apply(&mut state, Command::RaiseLevel { level });
+            }
             apply(&mut state, Command::CreateNamespace { name: name.clone() });
             let digest = Digest { interval: Duration::from_millis(1), ..Digest::default() };
             let row = Arc::downgrade(state.namespace(&name).unwrap());
