@@ -50,14 +50,19 @@ mod tests {
         let (reads, (reply, answer)) = (SharedReads::default(), oneshot::channel());
         let mut first = pin!(reads.read("image", answer.map(Result::unwrap)));
         assert!(poll!(&mut first).is_pending());
-        let mut others = join_all((1..=20).map(|number| reads.read("image", ready(number))));
+        let (second_reply, second_answer) = oneshot::channel::<()>();
+        let second_answer = second_answer.shared();
+        let mut others = join_all((1..=20).map(|number| reads.read("image", second_answer.clone().map(move |_| number))));
         assert!(poll!(&mut others).is_pending());
         assert_eq!(reads.read("other image", ready(99)).await, 99);
         reply.send(0).unwrap();
         assert_eq!(first.await, 0);
+        assert!(poll!(&mut others).is_pending());
         // This call comes after the request of the others has begun.
-        let _ = poll!(&mut others);
-        assert_eq!(futures::join!(reads.read("image", ready(21)), others), (21, vec![1; 20]));
+        let mut late = pin!(reads.read("image", ready(21)));
+        assert!(poll!(&mut late).is_pending());
+        second_reply.send(()).unwrap();
+        assert_eq!(futures::join!(late, others), (21, vec![1; 20]));
     }
 
     #[tokio::test]
