@@ -12,8 +12,10 @@ use serde_json::json;
 use crate::faults::disk_faults::{start, term, wait_write};
 
 /// More than the requests that a control node always accepts.
-const CLIENTS: usize = 350;
-const MAX_WRITES: usize = 10;
+const BURST: usize = 350;
+/// Further requests arrive at a fixed rate. Clients that wait for their replies can all send at once, when no open request is late.
+const FURTHER: usize = 500;
+const PACE: Duration = Duration::from_millis(20);
 
 fn count_sessions(cluster: &Cluster, control: usize) -> usize {
     cluster.control(control).log().unwrap().matches("the agent's session is open").count()
@@ -60,17 +62,15 @@ fn an_overloaded_control_node_refuses_changes_without_an_effect_or_an_election()
         has_refused.fetch_or(is_refused, Ordering::Relaxed);
         (is_refused || reply.status < 300).then_some((name, is_refused))
     };
-    let client = |client: usize| -> Vec<(String, bool)> {
-        let numbers = (0..MAX_WRITES).take_while(|_| !has_refused.load(Ordering::Relaxed));
-        numbers.filter_map(|number| write(format!("n{client}-{number}"))).collect()
-    };
     let followers = [1, 2].map(|offset| &disks[(leader + offset) % 3]);
     for disk in followers {
         disk.slow_syncs(Duration::from_secs(2));
     }
     let results: Vec<_> = thread::scope(|scope| {
-        let clients: Vec<_> = (0..CLIENTS).map(|number| scope.spawn(move || client(number))).collect();
-        clients.into_iter().flat_map(|client| client.join().unwrap()).collect()
+        let further = (BURST..BURST + FURTHER).inspect(|_| thread::sleep(PACE));
+        let numbers = (0..BURST).chain(further).take_while(|_| !has_refused.load(Ordering::Relaxed));
+        let clients: Vec<_> = numbers.map(|number| scope.spawn(move || write(format!("n{number}")))).collect();
+        clients.into_iter().filter_map(|client| client.join().unwrap()).collect()
     });
     for disk in followers {
         disk.slow_syncs(Duration::ZERO);
