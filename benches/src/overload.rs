@@ -9,12 +9,13 @@ use bytes::Bytes;
 use hyper::Method;
 use ring_testkit::cluster::Options;
 use ring_testkit::work::IN_TIME;
-use ring_testkit::{Cluster, wait};
+use ring_testkit::{Cluster, RingNode, wait};
 use serde_json::{Map, Value, json};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
 use crate::connection::Connection;
+use crate::cpu::{CpuUsage, Reading};
 use crate::fleet::agents::Fleet;
 use crate::load::{self, LoadDurations, Writer};
 use crate::out;
@@ -29,6 +30,8 @@ const PEAK_CLIENTS: usize = 48;
 const FACTOR: f64 = 10.0;
 /// The backlog of the first burst does not count for the throughput.
 const SETTLING: Duration = Duration::from_secs(5);
+/// All callers have one address, so only the limit of the whole node applies to their connections.
+const ONE_ADDRESS: &str = "connections_per_address = 4096\n";
 
 struct Round {
     peak: f64,
@@ -36,6 +39,8 @@ struct Round {
     committed: f64,
     accepted: Times,
     refused: Times,
+    peak_cpu: CpuUsage,
+    overload_cpu: CpuUsage,
     failed: usize,
     elections: f64,
     ended_sessions: usize,
@@ -51,6 +56,8 @@ pub fn measure(runtime: &Runtime, durations: LoadDurations, rounds: usize) -> Re
         ("peak, requests/s", format!("{:.0}", middle(|one| one.peak))),
         ("offered, relative to the peak", format!("{:.1}", middle(|one| one.offered / one.peak))),
         ("committed, relative to the peak", format!("{:.2}", middle(|one| one.committed / one.peak))),
+        ("processor time of the callers at the peak, %", format!("{:.0}", middle(|one| callers_percent(one.peak_cpu)))),
+        ("the same under overload, %", format!("{:.0}", middle(|one| callers_percent(one.overload_cpu)))),
         ("time of an accepted request, median", time(|one| one.accepted.median())),
         ("time of a refusal, median", time(|one| one.refused.median())),
         ("other errors, in all rounds", sum(|one| one.failed as f64)),
@@ -62,8 +69,13 @@ pub fn measure(runtime: &Runtime, durations: LoadDurations, rounds: usize) -> Re
     Ok(table)
 }
 
+/// The rest is the time of the control nodes.
+fn callers_percent(cpu: CpuUsage) -> f64 {
+    100.0 * cpu.own / (cpu.own + cpu.servers)
+}
+
 fn measure_round(runtime: &Runtime, durations: LoadDurations) -> Result<Round> {
-    let cluster = Cluster::loopback_with(3, 0, &Options::default().config(NO_LIMITS).tls(false))?;
+    let cluster = Cluster::loopback_with(3, 0, &Options::default().config(NO_LIMITS).config(ONE_ADDRESS).tls(false))?;
     let mut fleet = runtime.block_on(Fleet::start(&cluster, AGENTS))?;
     runtime.block_on(fleet.wait_connected_without(""));
     fleet.changed_sessions();
@@ -71,8 +83,11 @@ fn measure_round(runtime: &Runtime, durations: LoadDurations) -> Result<Round> {
     let term = || ring::gauge(cluster.control(0), "ring_raft_term");
     let before = term()?;
     let writers: Vec<_> = servers.iter().cycle().take(PEAK_CLIENTS).cloned().collect();
-    let peak = runtime.block_on(load::run(writers, durations, &[])).with_context(|| cluster.log_tails())?.rate;
+    let pids: Vec<_> = cluster.controls().iter().filter_map(RingNode::pid).collect();
+    let load = runtime.block_on(load::run(writers, durations, &pids)).with_context(|| cluster.log_tails())?;
+    let (peak, start) = (load.rate, Reading::now(&pids)?);
     let replies = runtime.block_on(offer(&servers, peak * FACTOR, durations.measured));
+    let overload_cpu = Reading::now(&pids)?.since(&start);
     // The idle connections would use up the limit of this address.
     drop(servers);
     let elections = wait::eventually(IN_TIME, "the term", || term().map(Some))? - before;
@@ -86,6 +101,8 @@ fn measure_round(runtime: &Runtime, durations: LoadDurations) -> Result<Round> {
         committed: rate(of(Some(true)).filter(|one| in_window(one.sent + one.took)).count()),
         accepted: times(true),
         refused: times(false),
+        peak_cpu: load.cpu,
+        overload_cpu,
         failed: of(None).count(),
         elections,
         ended_sessions: fleet.changed_sessions(),
