@@ -131,7 +131,7 @@ impl Systems {
             (System::Ring, _) => {
                 let objects = &self.objects[..clients];
                 let writers = RingWriter::many(&self.ring_targets(line.target)?, self.ring.token(), objects).await?;
-                load::run(writers, durations, &self.ring_pids()).await
+                load::run(writers, durations, &ring::pids(&self.ring)).await
             }
             (System::EtcdGrpc, Some(etcd)) => {
                 let writers = GrpcWriter::many(&etcd_targets(etcd, line.target)?, clients).await?;
@@ -150,10 +150,6 @@ impl Systems {
             Target::Leader => Ok(vec![self.ring.control(self.ring.leader()?).api()]),
             Target::All => Ok(ring::addresses(&self.ring)),
         }
-    }
-
-    fn ring_pids(&self) -> Vec<i32> {
-        self.ring.controls().iter().filter_map(ring_testkit::RingNode::pid).collect()
     }
 }
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use hyper::Method;
 use ring_testkit::cluster::Options;
 use ring_testkit::work::IN_TIME;
-use ring_testkit::{Cluster, RingNode, wait};
+use ring_testkit::{Cluster, wait};
 use serde_json::{Map, Value, json};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
@@ -83,7 +83,7 @@ fn measure_round(runtime: &Runtime, durations: LoadDurations) -> Result<Round> {
     let term = || ring::gauge(cluster.control(0), "ring_raft_term");
     let before = term()?;
     let writers: Vec<_> = servers.iter().cycle().take(PEAK_CLIENTS).cloned().collect();
-    let pids: Vec<_> = cluster.controls().iter().filter_map(RingNode::pid).collect();
+    let pids = ring::pids(&cluster);
     let load = runtime.block_on(load::run(writers, durations, &pids)).with_context(|| cluster.log_tails())?;
     let (peak, start) = (load.rate, Reading::now(&pids)?);
     let replies = runtime.block_on(offer(&servers, peak * FACTOR, durations.measured));

@@ -97,6 +97,11 @@ pub fn addresses(cluster: &Cluster) -> Vec<SocketAddr> {
     cluster.controls().iter().map(ring_testkit::RingNode::api).collect()
 }
 
+/// The processes of the running control nodes.
+pub fn pids(cluster: &Cluster) -> Vec<i32> {
+    cluster.controls().iter().filter_map(ring_testkit::RingNode::pid).collect()
+}
+
 /// A metric without labels. The request has no token, because the control node would then also ask all agents.
 pub fn gauge(node: &ring_testkit::RingNode, name: &str) -> Result<f64> {
     let metrics = node.http("GET", "/metrics").send()?.body;
