@@ -48,6 +48,8 @@ enum Figure {
     Year,
     /// Jobs and services, compared with Docker Swarm (needs root)
     Swarm,
+    /// 50 replicas, compared with the Docker API and with Docker Swarm; six rounds or more show the uncertainty (needs root)
+    Batch,
     /// The cluster network, compared with plain TCP, VXLAN and wireguard-go (needs root)
     Network,
     /// The ingress, compared with nginx, HAProxy and Caddy (needs root)
@@ -224,6 +226,7 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
         Figure::Logins => vec![logins::measure(runtime, arguments.jobs)?],
         Figure::Jobs => vec![jobs::measure(runtime, arguments.jobs)?],
         Figure::Swarm => swarm::measure(runtime, arguments.rounds)?,
+        Figure::Batch => swarm::measure_batch(runtime, arguments.rounds)?.into_iter().collect(),
         Figure::Network => network::measure(arguments.rounds)?,
         Figure::Ingress => ingress::measure(&arguments.proxies, &arguments.traffic, arguments.rounds)?.into_iter().collect(),
         Figure::Fleet => vec![fleet::measure(runtime, &fleet_options(arguments))?],

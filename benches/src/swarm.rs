@@ -4,6 +4,8 @@
 //! overlay network find each other by name. The events of the engine show when containers start, end and disappear.
 //! The engine is the `dockerd` in `PATH`.
 
+use std::fs::File;
+use std::io::{self, Seek as _, SeekFrom};
 use std::iter::once;
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -20,7 +22,7 @@ use crate::connection::Connection;
 use crate::cpu::Reading;
 use crate::ring::NAMESPACE;
 use crate::start::cluster_with_network;
-use crate::stats::{Times, median, ms};
+use crate::stats::{Times, median, median_interval, ms};
 use crate::table::Table;
 use crate::{docker_api, out};
 
@@ -111,19 +113,10 @@ struct Cost {
 
 /// Runs each case `rounds` times on each system, in turns. Returns no tables if the host cannot run the lab.
 pub fn measure(runtime: &Runtime, rounds: usize) -> Result<Vec<Table>> {
-    if let Some(reason) = ring_testkit::lab::unsupported(true) {
-        ring_guard::skip(reason);
-        return Ok(Vec::new());
-    }
-    let lab = Lab::builder("swarm").hosts(["c1", "c2", "c3"]).docker_hosts(["a1"]).start()?;
+    let Some(lab) = lab()? else { return Ok(Vec::new()) };
     let bed = TestBed::new(runtime, &lab)?;
     let table = |subject| Table::new(&once(subject).chain(System::ALL.map(System::title)).collect::<Vec<_>>());
     let (mut starts, mut removals, mut work) = (table("start"), table("removal"), table("processor time of the start"));
-    out::progress(&format!("Docker {}", bed.docker.ok(["version", "--format", "{{.Server.Version}}"])?));
-    // The first container of each system fills caches. It does not count.
-    for system in System::ALL {
-        runtime.block_on(bed.run(Case::Replicas(1), system, 0))?;
-    }
     for case in Case::ALL {
         let mut times = vec![Vec::<Cost>::new(); System::ALL.len()];
         for round in 1..=rounds {
@@ -149,6 +142,54 @@ pub fn measure(runtime: &Runtime, rounds: usize) -> Result<Vec<Table>> {
         }
     }
     Ok(vec![starts, removals, work])
+}
+
+/// Starts 50 replicas `rounds` times with ring and with its two closest competitors.
+///
+/// Single rounds differ by more than these systems do, so the table shows how certain each ratio is.
+pub fn measure_batch(runtime: &Runtime, rounds: usize) -> Result<Option<Table>> {
+    const SYSTEMS: [System; 3] = [System::Ring, System::DockerNamed, System::SwarmBridge];
+    let Some(lab) = lab()? else { return Ok(None) };
+    let bed = TestBed::new(runtime, &lab)?;
+    let mut costs = SYSTEMS.map(|_| Vec::new());
+    for round in 1..=rounds {
+        // The kernel still deletes the networks of the previous turn, so each system follows each other one equally often.
+        let order = if round % 2 == 0 { [0, 1, 2] } else { [0, 2, 1] };
+        for index in order {
+            let cost = runtime.block_on(bed.run(Case::Replicas(50), SYSTEMS[index], round));
+            let cost = cost.with_context(|| bed.cluster.log_tails())?;
+            out::progress(&format!("round {round} of {rounds}, {:?}: {}", SYSTEMS[index], ms(cost.start)));
+            costs[index].push(cost);
+        }
+    }
+    let mut table =
+        Table::new(&["50 replicas", "start", "time of ring, relative", "95 % interval", "CPU: machine", "CPU: nodes"]);
+    for (system, theirs) in SYSTEMS.into_iter().zip(&costs) {
+        let middle = |part: fn(&Cost) -> Duration| ms(Times::new(theirs.iter().map(part).collect()).median());
+        let ratios = || costs[0].iter().zip(theirs).map(|(ours, theirs)| ours.start.div_duration_f64(theirs.start));
+        if system == System::SwarmBridge {
+            table.compare("50 replicas", system.title(), median(ratios()).recip());
+        }
+        let interval = median_interval(ratios()).filter(|_| system != System::Ring);
+        table.row([
+            system.title().to_owned(),
+            middle(|cost| cost.start),
+            format!("{:.3}", median(ratios())),
+            interval.map(|(low, high)| format!("{low:.3} to {high:.3}")).unwrap_or_default(),
+            middle(|cost| cost.busy),
+            middle(|cost| cost.nodes),
+        ]);
+    }
+    Ok(Some(table))
+}
+
+/// Returns `None` if the host cannot run the lab.
+fn lab() -> Result<Option<Lab>> {
+    if let Some(reason) = ring_testkit::lab::unsupported(true) {
+        ring_guard::skip(reason);
+        return Ok(None);
+    }
+    Lab::builder("swarm").hosts(["c1", "c2", "c3"]).docker_hosts(["a1"]).start().map(Some)
 }
 
 /// A cluster, and a Docker engine that is also a one-node Swarm.
@@ -178,7 +219,13 @@ impl<'a> TestBed<'a> {
         // The API has to be available before the first measurement.
         runtime.block_on(async { Connection::open(cluster.control(0).api()).await })?;
         let leader = cluster.control(cluster.leader()?).api();
-        Ok(Self { cluster, leader, docker, events, image_id })
+        out::progress(&format!("Docker {}", docker.ok(["version", "--format", "{{.Server.Version}}"])?));
+        let bed = Self { cluster, leader, docker, events, image_id };
+        // The first container of each system fills caches. It does not count.
+        for system in System::ALL {
+            runtime.block_on(bed.run(Case::Replicas(1), system, 0))?;
+        }
+        Ok(bed)
     }
 
     /// Starts the containers of a case and removes them again.
@@ -190,16 +237,17 @@ impl<'a> TestBed<'a> {
             format!("{case:?}").replace(['(', ')'], "").to_lowercase()
         );
         let nodes: Vec<_> = self.cluster.controls().iter().chain(self.cluster.agents()).filter_map(RingNode::pid).collect();
+        let offset = self.events.log_path().metadata()?.len();
         let (before, start) = (Reading::now(&nodes)?, now()?);
         let ids = self.create(case, system, &name).await?;
-        let ready = self.event_time(case.last_event(), &name, case.count())?;
+        let ready = self.event_time(offset, case.last_event(), &name, case.count())?;
         let (after, removal_start) = (Reading::now(&nodes)?, now()?);
         self.remove(system, &ids).await?;
         if matches!((case, system), (Case::Jobs(_), System::SwarmBridge | System::SwarmOverlay)) {
             // Swarm keeps the containers of completed jobs after the removal of their service.
             self.daemon().await?.send(Method::POST, "/containers/prune", "").await?.success()?;
         }
-        let removal = self.event_time("destroy", &name, case.count())?;
+        let removal = self.event_time(offset, "destroy", &name, case.count())?;
         let span = |from: u128, to: u128| Duration::from_nanos(u64::try_from(to.saturating_sub(from)).unwrap_or(u64::MAX));
         let [busy, nodes] = [after.busy_since(&before), after.since(&before).servers].map(Duration::from_secs_f64);
         Ok(Cost { start: span(start, ready), removal: span(removal_start, removal), busy, nodes })
@@ -299,10 +347,13 @@ impl<'a> TestBed<'a> {
         })
     }
 
-    /// Time of the `count`th event of this kind, in nanoseconds of the system clock.
-    fn event_time(&self, action: &str, name: &str, count: usize) -> Result<u128> {
+    /// Time of the `count`th event of this kind after `offset` in the log, in nanoseconds of the system clock.
+    fn event_time(&self, offset: u64, action: &str, name: &str, count: usize) -> Result<u128> {
         wait::eventually(DEADLINE, &format!("{count} times {action} of {name}"), || {
-            let log = self.events.log()?;
+            // Only ring and Swarm still work while this loop runs, so a search of the whole log would slow down only them.
+            let mut file = File::open(self.events.log_path())?;
+            file.seek(SeekFrom::Start(offset))?;
+            let log = io::read_to_string(file)?;
             let mut times = log.lines().filter_map(|line| {
                 let mut words = line.splitn(3, ' ');
                 let (time, happened, container) = (words.next()?, words.next()?, words.next()?);
