@@ -16,7 +16,7 @@ README = Path("README.md")
 # A block contains no other marker, so a lost end cannot remove the prose before the next block.
 BLOCK = re.compile(r"<!-- figures: (\S+) -->\n(?:(?!<!-- figures).)*?<!-- end -->", re.DOTALL)
 # The README has the range of all comparisons of these results.
-RANGES = {"commits": "commits writes", "swarm-current": "starts containers"}
+RANGES = {"commits writes": ["commits"], "starts containers": ["swarm-current", "batch"]}
 
 
 def replace_blocks(path: Path, blocks: dict[str, str]) -> str:
@@ -66,13 +66,13 @@ def rounded(sentence: str) -> str:
 
 def headlines(results: dict[str, Result]) -> str:
     sentences = [rounded(sentence) for result in results.values() for sentence in result.values("headline")]
-    for name, activity in RANGES.items():
+    for activity, names in RANGES.items():
         ratios: dict[str, list[float]] = {}
-        for comparison in results[name].comparisons():
+        for comparison in (one for name in names for one in results[name].comparisons()):
             ratios.setdefault(comparison.competitor, []).append(comparison.advantage)
         ranges = [f"{min(values):.1f} to {max(values):.1f} times as fast as {other}" for other, values in ratios.items()]
         if ranges:
-            sentence = f"ring {activity} {', and '.join(ranges)}{versions(results[name])}."
+            sentence = f"ring {activity} {', and '.join(ranges)}{versions(results[names[0]])}."
             # "etcd (etcd 3.5)" becomes "etcd 3.5".
             sentences.append(re.sub(r"\b(\w+) \(\1 ([\d.]+)\)", r"\1 \2", sentence))
     return "\n".join([f"On one machine with {results['build'].value('hardware')}:", "", *(f"- {one}" for one in sentences)])

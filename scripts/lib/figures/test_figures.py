@@ -20,6 +20,7 @@ PROGRAMS = {
             "$FAIL") echo '| partial |'; exit 1 ;;
             "$KILL") kill -9 $PPID; exit ;;
             "$SKIP") echo "SKIPPED: $9: needs root" >&2; exit ;;
+            batch) echo 'comparison: many | peer | 0.2000' ;;
         esac
         printf '| %s |\n| - |\n\ncomparison: a < b | peer | 0.5000\nheadline: About %s.\n' "$9" "$9"
     """,
@@ -84,7 +85,7 @@ class Figures(unittest.TestCase):
         self.assertEqual(BLOCK.sub("", self.read(PAGE)), BLOCK.sub("", before))
         for part in ("| jobs |\n| - |\n\nCommand: `scripts/figures jobs", "(dockerd 1.0)", "(dockerd 2.0)", "| elapsed time |"):
             self.assertIn(part, self.read(PAGE))
-        for part in ("- About jobs.", "0.5 times as fast as peer (etcd 2.0)"):
+        for part in ("- About jobs.", "0.5 times as fast as peer (etcd 2.0)", "containers 0.2 to 0.5 times"):
             self.assertIn(part, self.read(README))
         self.assertIn("a < b", ElementTree.fromstring(self.read(CHART)).itertext())
 
