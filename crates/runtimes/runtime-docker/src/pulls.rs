@@ -83,6 +83,21 @@ impl Pulls {
         Some(lock(&self.meters).get(image)?.upgrade()?.sum())
     }
 
+    /// Like [`Self::join`], but the image comes from a pull that began after this call, because a tag can move during a download.
+    ///
+    /// The pulls follow each other, since the engine gives the tag to the image that arrives last. All late callers share the
+    /// second one. They also share an error of the first one, which would otherwise double the wait for a silent registry.
+    pub(crate) async fn join_fresh<Pull>(&self, key: String, pull: impl FnOnce(PullSlot) -> Pull + Send + 'static) -> Pulled
+    where
+        Pull: Future<Output = Pulled> + Send + 'static,
+    {
+        let earlier = lock(&self.running).get(&key).and_then(WeakShared::upgrade);
+        if let Some(earlier) = earlier.filter(|pulling| pulling.peek().is_none()) {
+            earlier.await?;
+        }
+        self.join(key, pull).await
+    }
+
     /// Joins the pull with this key, or starts it.
     pub(crate) async fn join<Pull>(&self, key: String, pull: impl FnOnce(PullSlot) -> Pull + Send + 'static) -> Pulled
     where
@@ -110,10 +125,12 @@ impl Pulls {
 
 #[cfg(test)]
 mod tests {
+    use std::pin::pin;
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::time::Duration;
 
     use futures::future::{join, join_all, pending};
+    use futures::poll;
     use ring_runtime::RuntimeError;
     use tokio::sync::Notify;
     use tokio::time::timeout;
@@ -139,6 +156,42 @@ mod tests {
         go.notify_one();
         pulls.join("a".to_owned(), pull()).await.unwrap_err();
         assert_eq!(begun.load(Ordering::SeqCst), 2);
+    }
+
+    #[tokio::test]
+    async fn a_request_during_a_download_gets_the_current_image_of_the_tag() {
+        let (pulls, tag, begun) = (Pulls::default(), Mutex::new("old"), Arc::new(AtomicUsize::new(0)));
+        let downloads = Arc::new(Semaphore::new(0));
+        let request = || {
+            let (digest, begun, downloads) = (lock(&tag).to_owned(), Arc::clone(&begun), Arc::clone(&downloads));
+            pulls.join_fresh("shop:latest".to_owned(), move |_| async move {
+                begun.fetch_add(1, Ordering::SeqCst);
+                downloads.acquire().await.unwrap().forget();
+                Ok(Some(digest))
+            })
+        };
+        let mut first = pin!(request());
+        assert!(poll!(&mut first).is_pending());
+        *lock(&tag) = "new";
+        let mut late = join_all((0..20).map(|_| request()));
+        assert!(poll!(&mut late).is_pending());
+        assert_eq!(begun.load(Ordering::SeqCst), 1, "the old image must not arrive after the new one");
+        downloads.add_permits(1);
+        assert_eq!(first.await.unwrap().as_deref(), Some("old"));
+        assert!(poll!(&mut late).is_pending());
+        downloads.add_permits(20);
+        assert!(late.await.into_iter().all(|pulled| pulled.unwrap().as_deref() == Some("new")));
+        assert_eq!(begun.load(Ordering::SeqCst), 2);
+    }
+
+    #[tokio::test]
+    async fn a_request_during_a_failing_pull_waits_only_once() {
+        let (pulls, (fail, failed)) = (Pulls::default(), tokio::sync::oneshot::channel());
+        let mut first = pin!(pulls.join_fresh("a".to_owned(), |_| async { Err(failed.await.unwrap()) }));
+        let mut late = pin!(pulls.join_fresh("a".to_owned(), |_| async { Ok(None) }));
+        assert!(poll!(&mut first).is_pending() && poll!(&mut late).is_pending());
+        assert!(fail.send(PullError { error: RuntimeError::other("no answer"), by_registry: false }).is_ok());
+        assert!(matches!(join(first, late).await, (Err(_), Err(_))));
     }
 
     #[test]

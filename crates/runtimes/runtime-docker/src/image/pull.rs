@@ -9,6 +9,7 @@ use bollard::query_parameters::CreateImageOptions;
 use futures::StreamExt;
 use ring_runtime::RuntimeErrorKind;
 use ring_runtime::registry::{Login, LoginSecret, PullError, RegistryAnswer};
+use ring_types::PullPolicy;
 use tokio::time::{Instant, timeout};
 
 use super::ImageRequest;
@@ -39,7 +40,9 @@ pub(super) async fn fetch(
     // Requests with different credentials do not share a pull, because the registry has to check each of them.
     let key = format!("{} {:?} {}", request.image, credentials(request.login.as_ref()), timeout.as_secs());
     let (client, all) = (Arc::clone(client), pulls.clone());
-    pulls.join(key, move |slot| async move { pull(&client, &request, timeout, (slot, &all.meter(&request.image))).await }).await
+    let resolves_tag = request.policy == PullPolicy::Always && !request.is_by_digest();
+    let begin = move |slot| async move { pull(&client, &request, timeout, (slot, &all.meter(&request.image))).await };
+    if resolves_tag { pulls.join_fresh(key, begin).await } else { pulls.join(key, begin).await }
 }
 
 /// `time_limit` is the timeout for the first message of the registry. Later, the pull continues as long as it makes progress.
@@ -122,7 +125,6 @@ fn credentials(login: Option<&Login>) -> Option<DockerCredentials> {
 
 #[cfg(test)]
 mod tests {
-    use ring_types::PullPolicy;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::UnixListener;
 
@@ -139,8 +141,9 @@ mod tests {
         assert!(credentials(None).is_none());
     }
 
-    /// Answers all requests: first the version, then a pull whose last line break arrives separately.
+    /// Answers all requests: first the version, then a pull whose last line break arrives separately. The digest counts the pulls.
     async fn serve(listener: UnixListener) {
+        let mut pulls = 0;
         while let Ok((mut client, _)) = listener.accept().await {
             let mut request = vec![0; 4096];
             while let Ok(read @ 1..) = client.read(&mut request).await {
@@ -150,25 +153,37 @@ mod tests {
                     client.write_all(answer.as_bytes()).await.unwrap();
                     continue;
                 }
-                let message = r#"{"status":"Digest: sha256:aa"}"#;
-                let head = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
+                pulls += 1;
+                let message = format!(r#"{{"status":"Digest: sha256:{pulls}"}}"#);
+                let head = "HTTP/1.1 200 OK\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n";
                 let answer = format!("{head}{:x}\r\n{message}\r\n2\r\n\r\n\r\n0\r\n\r\n", message.len());
                 client.write_all(answer.as_bytes()).await.unwrap();
             }
         }
     }
 
-    #[tokio::test]
-    async fn a_completed_pull_counts_wherever_its_last_line_break_is() {
+    /// The digests that two concurrent requests for an image get.
+    async fn two_digests(image: &str, policy: PullPolicy) -> [String; 2] {
         let dir = tempfile::tempdir().unwrap();
         let socket = dir.path().join("engine.sock");
         tokio::spawn(serve(UnixListener::bind(&socket).unwrap()));
         let host = Some(socket.display().to_string());
-        let client = Arc::new(Client::new(DockerConfig { host, ..DockerConfig::default() }));
-        let image = "registry.example/app:1".to_owned();
-        let wanted =
-            ImageRequest { is_exact: false, original_name: image.clone(), image, policy: PullPolicy::Always, login: None };
-        let digest = fetch(&client, &Pulls::default(), wanted, PROGRESS_TIMEOUT).await.map_err(|refused| refused.error).unwrap();
-        assert_eq!(digest.as_deref(), Some("sha256:aa"));
+        let (client, pulls) = (Arc::new(Client::new(DockerConfig { host, ..DockerConfig::default() })), Pulls::default());
+        let digest = async || {
+            let wanted = ImageRequest { is_exact: false, original_name: image.into(), image: image.into(), policy, login: None };
+            fetch(&client, &pulls, wanted, PROGRESS_TIMEOUT).await.map_err(|refused| refused.error).unwrap().unwrap()
+        };
+        futures::join!(digest(), digest()).into()
+    }
+
+    #[tokio::test]
+    async fn a_completed_pull_counts_wherever_its_last_line_break_is() {
+        assert_eq!(two_digests("registry.example/app:1", PullPolicy::IfNotPresent).await, ["sha256:1", "sha256:1"]);
+    }
+
+    #[tokio::test]
+    async fn only_a_tag_with_the_policy_always_is_resolved_again_after_a_running_pull() {
+        assert_eq!(two_digests("registry.example/app:1", PullPolicy::Always).await, ["sha256:1", "sha256:2"]);
+        assert_eq!(two_digests("registry.example/app@sha256:1", PullPolicy::Always).await, ["sha256:1", "sha256:1"]);
     }
 }
