@@ -49,20 +49,20 @@ impl<K: Eq + Hash> RateLimiter<K> {
     }
 
     /// Counts one request for each key, or none if one key has reached its limit.
-    pub(crate) fn check_at<const N: usize>(&self, keys: [K; N], now: Instant) -> Result<(), Duration> {
+    pub(crate) fn check_at(&self, keys: impl AsRef<[K]> + IntoIterator<Item = K>, now: Instant) -> Result<(), Duration> {
         if self.refill.is_zero() {
             return Ok(());
         }
         let mut buckets = ring_support::lock(&self.buckets);
         let full = self.refill * self.burst;
-        let wait = keys.iter().filter_map(|key| {
+        let wait = keys.as_ref().iter().filter_map(|key| {
             let level = buckets.get(key)?.empty_at.saturating_duration_since(now) + self.refill;
             level.checked_sub(full).filter(|excess| !excess.is_zero())
         });
         if let Some(wait) = wait.max() {
             return Err(wait);
         }
-        if buckets.len() + keys.len() > MAX_KEYS {
+        if buckets.len() + keys.as_ref().len() > MAX_KEYS {
             evict_keys(&mut buckets, now);
         }
         for key in keys {

@@ -39,9 +39,9 @@ async fn login(
 
 /// Checks a password within the login limits, and creates a login session.
 pub(super) async fn log_in(app: &App, from: SocketAddr, request: &RequestContext, body: LoginRequest) -> Result<LoginReply> {
-    let limit = app.login_limiter();
-    limit.attempt(&body.username, from.ip()).map_err(too_many)?;
+    // A login without a leader checks no password, so it must not count.
     let state = app.store.read().await?;
+    let attempt = app.login_limiter().attempt(&body.username, from.ip()).await.map_err(too_many)?;
     let user = find(&state, &body.username);
     let hash = user.as_ref().map(|u| u.password_hash.clone());
     let right = app.passwords().verify(hash, body.password).await?;
@@ -50,7 +50,7 @@ pub(super) async fn log_in(app: &App, from: SocketAddr, request: &RequestContext
     let Some(user) = user.filter(|_| right) else {
         return Err(ApiError::new(ErrorCode::WrongLogin, "wrong username or password").with_login_user(known));
     };
-    limit.succeeded(&body.username, from.ip());
+    attempt.refund();
     let note = AuditContext { user: user.username.to_string(), user_id: Some(user.id), ..AuditContext::clone(&request.1) };
     create_session(app, &user, note).await
 }

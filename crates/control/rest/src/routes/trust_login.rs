@@ -68,12 +68,12 @@ async fn login_with_oidc(
             (rule.clone(), app.issuers().verify_job(&rule, &token, clock::now()).await)
         }
         (None, Some(code), Some(verifier), Some(redirect_uri)) => {
-            app.login_limiter().attempt_code(from.ip()).map_err(too_many)?;
+            let attempt = app.login_limiter().attempt_code(from.ip()).await.map_err(too_many)?;
             let rule = find_rule(&app, &body.rule).await?;
             let secret = client_secrets::open(&app.secret, &rule)?;
             let (flow, secret) = (CodeFlow { rule: &rule, redirect_uri, verifier }, secret.as_deref().map(String::as_str));
             let verified = flow.complete(app.issuers(), (code, body.iss.as_deref()), secret, clock::now()).await;
-            (rule, verified.inspect(|_| app.login_limiter().code_succeeded(from.ip())))
+            (rule, verified.inspect(|_| attempt.refund()))
         }
         _ => return Err(ApiError::new(ErrorCode::RequestBody, "send either id_token, or code, verifier and redirect_uri")),
     };

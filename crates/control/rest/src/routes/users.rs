@@ -107,15 +107,15 @@ async fn change_own_password(
         return Err(ApiError::forbidden("a login through a trust rule has no password in ring").hint("change it at the issuer"));
     }
     let (id, username) = (caller.user.id, caller.user.username.as_str());
-    // Otherwise a stolen token could be used to guess the password.
-    app.login_limiter().attempt(username, from.ip()).map_err(too_many)?;
     let state = app.store.read().await?;
+    // Otherwise a stolen token could be used to guess the password.
+    let attempt = app.login_limiter().attempt(username, from.ip()).await.map_err(too_many)?;
     let current = state.user(id).map(|user| user.password_hash.clone());
     if !app.passwords().verify(current, body.current_password).await? {
         return Err(ApiError::forbidden("the current password is wrong")
             .hint("an administrator can set a new one: ring user update USER --password -"));
     }
-    app.login_limiter().succeeded(username, from.ip());
+    attempt.refund();
     let password_hash = Some(app.passwords().hash(body.new_password).await?);
     let update = UserUpdate { id, username: None, password_hash, role: None, revoke_tokens: body.revoke_tokens };
     commit_user(&app, request, id, command(&app, update)).await

@@ -35,6 +35,17 @@ async fn failed_logins_reveal_no_details_and_are_limited() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn parallel_logins_with_the_correct_password_all_succeed() {
+    let control = TestControlNode::first().await;
+    control.ready().await;
+    let (caller, login) = (control.anonymous(), json!({ "username": "admin", "password": PASSWORD }));
+    for answer in futures::future::join_all((0..25).map(|_| caller.post("/login", &login))).await {
+        assert_eq!(answer.status, 200, "{}", answer.body);
+    }
+    control.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn every_protected_route_requires_a_token() {
     let control = TestControlNode::first().await;
     control.ready().await;
