@@ -161,8 +161,18 @@ fn problem_step(problem: &Problem) -> String {
         ErrorCode::ObjectConflict if problem.detail.ends_with("one of the two routes") => {
             "to move the route, change both workers in one manifest; to rename a worker of a release, add --prune".to_owned()
         }
-        ErrorCode::ObjectConflict | ErrorCode::ObjectForbidden | ErrorCode::ExecRefused => {
+        ErrorCode::ObjectConflict | ErrorCode::ObjectForbidden => {
             "change the object that the message names, then run the command again".to_owned()
+        }
+        // A node gives its reason only as text.
+        ErrorCode::ExecRefused => {
+            "at a limit, wait until another command or connection ends; otherwise remove the cause in the message".to_owned()
+        }
+        // The documented steps name a header, which users of the command line do not see.
+        ErrorCode::RequestTooMany => "wait as the message says, or run fewer commands at the same time".to_owned(),
+        ErrorCode::ServerBusy => {
+            "try again later; if it lasts, close unused connections, check the disks of the control nodes, or change [server.limits]"
+                .to_owned()
         }
         ErrorCode::MemberInvalid => "check the control nodes with: ring status".to_owned(),
         ErrorCode::OutcomeUnknown | ErrorCode::RequestTimeout => {
@@ -233,6 +243,7 @@ mod tests {
             let step = step_of(Problem::new(*code, "x"));
             assert!(step.len() > 10 && !step.starts_with("follow the message") && !step.ends_with('.'), "{code:?}: {step}");
             assert!(!step.contains("openapi") && !step.contains("Idempotency-Key"), "{code:?}: {step}");
+            assert!(!step.contains("Retry-After"), "{code:?}: {step}");
         }
         assert_eq!(step_of(Problem::new(ErrorCode::SecretNotFound, "x")), "list all secrets with: ring secret list");
         let unknown = Problem { code: "new.code".into(), ..Problem::new(ErrorCode::Forbidden, "x") };
