@@ -8,7 +8,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, WeakShared};
 use ring_support::lock;
 use ring_types::PullProgress;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use ring_runtime::registry::PullError;
 
@@ -17,15 +17,19 @@ const MAX_PULLS: usize = 8;
 
 /// Permission for one of the concurrent pulls. A pull without progress returns it, so that unresponsive registries do not delay
 /// other pulls. It may later continue without a slot.
-pub(crate) struct PullSlot(Option<OwnedSemaphorePermit>);
+pub(crate) struct PullSlot {
+    permit: Option<OwnedSemaphorePermit>,
+    has_stalled: watch::Sender<bool>,
+}
 
 impl PullSlot {
     pub(crate) fn release(&mut self) {
-        self.0 = None;
+        self.permit = None;
+        self.has_stalled.send_replace(true);
     }
 
     pub(crate) fn is_held(&self) -> bool {
-        self.0.is_some()
+        self.permit.is_some()
     }
 }
 
@@ -33,6 +37,11 @@ impl PullSlot {
 type Pulled = Result<Option<String>, PullError>;
 
 type Pulling = BoxFuture<'static, Pulled>;
+
+struct Running {
+    pulling: WeakShared<Pulling>,
+    has_stalled: watch::Receiver<bool>,
+}
 
 /// The progress of one pull, by layer.
 #[derive(Default)]
@@ -59,7 +68,7 @@ impl Meter {
 #[derive(Clone)]
 pub(crate) struct Pulls {
     slots: Arc<Semaphore>,
-    running: Arc<Mutex<HashMap<String, WeakShared<Pulling>>>>,
+    running: Arc<Mutex<HashMap<String, Running>>>,
     /// By image. An entry lives as long as its pull.
     meters: Arc<Mutex<HashMap<String, Weak<Meter>>>>,
 }
@@ -87,13 +96,19 @@ impl Pulls {
     ///
     /// The pulls follow each other, since the engine gives the tag to the image that arrives last. All late callers share the
     /// second one. They also share an error of the first one, which would otherwise double the wait for a silent registry.
+    /// Only a pull without progress is passed, because the new image may not need its layer.
     pub(crate) async fn join_fresh<Pull>(&self, key: String, pull: impl FnOnce(PullSlot) -> Pull + Send + 'static) -> Pulled
     where
         Pull: Future<Output = Pulled> + Send + 'static,
     {
-        let earlier = lock(&self.running).get(&key).and_then(WeakShared::upgrade);
-        if let Some(earlier) = earlier.filter(|pulling| pulling.peek().is_none()) {
-            earlier.await?;
+        let earlier = lock(&self.running).get(&key).and_then(|one| Some((one.pulling.upgrade()?, one.has_stalled.clone())));
+        if let Some((earlier, mut has_stalled)) = earlier.filter(|(pulling, _)| pulling.peek().is_none()) {
+            tokio::select! {
+                biased;
+                pulled = earlier => drop(pulled?),
+                true = async { has_stalled.wait_for(|has| *has).await.is_ok() } => {}
+            }
+            lock(&self.running).retain(|_, one| !one.has_stalled.same_channel(&has_stalled));
         }
         self.join(key, pull).await
     }
@@ -106,16 +121,16 @@ impl Pulls {
         let pulling = {
             let mut in_progress = lock(&self.running);
             // Drops finished and cancelled pulls.
-            in_progress.retain(|_, pulling| pulling.upgrade().is_some_and(|pulling| pulling.peek().is_none()));
-            let joined = in_progress.get(&key).and_then(WeakShared::upgrade);
+            in_progress.retain(|_, one| one.pulling.upgrade().is_some_and(|pulling| pulling.peek().is_none()));
+            let joined = in_progress.get(&key).and_then(|one| one.pulling.upgrade());
             joined.unwrap_or_else(|| {
-                let slots = Arc::clone(&self.slots);
+                let (slots, (stalls, has_stalled)) = (Arc::clone(&self.slots), watch::channel(false));
                 let pulling = async move {
                     // The semaphore is never closed.
-                    pull(PullSlot(slots.acquire_owned().await.ok())).await
+                    pull(PullSlot { permit: slots.acquire_owned().await.ok(), has_stalled: stalls }).await
                 };
                 let pulling = pulling.boxed().shared();
-                in_progress.extend(pulling.downgrade().map(|weak| (key, weak)));
+                in_progress.extend(pulling.downgrade().map(|pulling| (key, Running { pulling, has_stalled })));
                 pulling
             })
         };
@@ -182,6 +197,32 @@ mod tests {
         downloads.add_permits(20);
         assert!(late.await.into_iter().all(|pulled| pulled.unwrap().as_deref() == Some("new")));
         assert_eq!(begun.load(Ordering::SeqCst), 2);
+    }
+
+    #[tokio::test]
+    async fn late_requests_pass_a_stalled_pull_together() {
+        let (pulls, (stall, stalled)) = (Pulls::default(), tokio::sync::oneshot::channel());
+        let mut first = pin!(pulls.join_fresh("a".to_owned(), |mut slot| async move {
+            stalled.await.unwrap();
+            slot.release();
+            pending().await
+        }));
+        let downloads = Arc::new(Semaphore::new(0));
+        let request = |_| {
+            let downloads = Arc::clone(&downloads);
+            pulls.join_fresh("a".to_owned(), move |_| async move {
+                downloads.acquire().await.unwrap().forget();
+                Ok(None)
+            })
+        };
+        let mut late = join_all((0..3).map(request));
+        assert!(poll!(&mut first).is_pending() && poll!(&mut late).is_pending());
+        stall.send(()).unwrap();
+        assert!(poll!(&mut first).is_pending() && poll!(&mut late).is_pending());
+        downloads.add_permits(3);
+        assert!(timeout(Duration::from_mins(1), late).await.unwrap().iter().all(Result::is_ok));
+        assert_eq!(downloads.available_permits(), 2, "they must share one pull");
+        assert!(poll!(&mut first).is_pending());
     }
 
     #[tokio::test]
