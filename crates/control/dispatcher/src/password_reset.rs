@@ -33,6 +33,7 @@ pub(super) async fn reset_password(
         password_hash: Some(request.password_hash.clone()),
         role: None,
         revoke_tokens: false,
+        expected_version: None,
     };
     let audited = AuditedCommand { note: note(&state, store, by, from), command: Box::new(Command::UpdateUser(update)) };
     let done = store.propose(ids::random_request_id(), Command::Audited(Box::new(audited))).await;

@@ -201,11 +201,13 @@ const fn error_code(code: RefusalCode) -> ErrorCode {
 
 impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> Self {
-        Self {
+        let error = Self {
             rejected_by_log: true,
             owner: refusal.explanation.owner().map(Into::into),
             ..Self::new(error_code(refusal.code), refusal.to_string())
-        }
+        };
+        // Other conflicts last until the caller changes an object. This one ends by itself.
+        if refusal.code == RefusalCode::Stale { error.hint("the request had no effect; try it again") } else { error }
     }
 }
 

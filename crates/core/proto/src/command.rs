@@ -21,7 +21,7 @@ message! {
     RunSchedule => RunSchedule { id, run, environment }
     EnrolNode => EnrolNode { token, node, name, member, labels }
     EnrolMember => EnrolMember { token, name, address, api_address }
-    UserUpdate => UserUpdate { id, username, password_hash, role, revoke_tokens }
+    UserUpdate => UserUpdate { id, username, password_hash, role, revoke_tokens, expected_version }
     TokenRotation => TokenRotation { id, hash }
     TokenUse => TokenUse { token, at }
     NodeChange => NodeChange { node, epoch, status, held, silent_since }

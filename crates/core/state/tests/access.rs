@@ -117,7 +117,8 @@ fn run(state: &mut State, index: &mut u64, command: Command) -> Reply {
 
 #[test]
 fn from_version_4_a_new_password_revokes_only_sessions_by_default() {
-    let update = UserUpdate { id: ADMIN, username: None, password_hash: None, role: None, revoke_tokens: false };
+    let update =
+        UserUpdate { id: ADMIN, username: None, password_hash: None, role: None, revoke_tokens: false, expected_version: None };
     let password = UserUpdate { password_hash: Some("new".into()), ..update.clone() };
     let all = UserUpdate { revoke_tokens: true, ..password.clone() };
     let renamed = UserUpdate { username: Some(name("root")), ..update };
@@ -133,6 +134,21 @@ fn from_version_4_a_new_password_revokes_only_sessions_by_default() {
         let stay = (state.token(TOKEN).is_some(), state.token(SESSION).is_some());
         assert_eq!(stay, (token_stays, session_stays), "level {level}: {update:?}");
     }
+}
+
+#[test]
+fn a_change_with_a_replaced_password_is_rejected() {
+    let change = |state: &State, hash: &str| {
+        let (password_hash, expected_version) = (Some(hash.to_owned()), Some(state.user(ADMIN).unwrap().version));
+        let update = UserUpdate { id: ADMIN, username: None, password_hash, role: None, revoke_tokens: false, expected_version };
+        Command::UpdateUser(update)
+    };
+    let (mut state, mut index) = at_level(6);
+    let (first, second) = (change(&state, "first"), change(&state, "second"));
+    assert!(at_level(5).0.check_version(&first).is_some(), "older control nodes would ignore the condition");
+    assert_eq!(run(&mut state, &mut index, first), Reply::Done);
+    assert!(matches!(run(&mut state, &mut index, second), Reply::Refused(_)));
+    assert_eq!(state.user(ADMIN).unwrap().password_hash, "first");
 }
 
 const JOIN: JoinTokenId = JoinTokenId(Uuid::from_u128(5));

@@ -131,7 +131,14 @@ fn the_last_admin_stays() {
     let mut world = World::new();
     let admin = UserId(Uuid::from_u128(1));
     assert!(refusal(world.run(Command::DeleteUser { id: admin })).contains("last admin"));
-    let demote = UserUpdate { id: admin, username: None, password_hash: None, role: Some(Role::Viewer), revoke_tokens: false };
+    let demote = UserUpdate {
+        id: admin,
+        username: None,
+        password_hash: None,
+        role: Some(Role::Viewer),
+        revoke_tokens: false,
+        expected_version: None,
+    };
     assert!(refusal(world.run(Command::UpdateUser(demote.clone()))).contains("last admin"));
     let id = UserId(Uuid::from_u128(2));
     world.run(Command::CreateUser { id, username: name("second"), password_hash: "h".into(), role: Role::Admin });

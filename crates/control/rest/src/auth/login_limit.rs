@@ -1,6 +1,7 @@
 //! The rate limit of failed logins, for each user and for each client subnet.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ring_support::locks::RwLocks;
@@ -16,19 +17,19 @@ const REFILL: Duration = Duration::from_secs(6);
 
 /// Counts failed logins in this process.
 pub(crate) struct LoginLimiter {
-    limiter: RateLimiter<Key>,
+    limiter: Arc<RateLimiter<Key>>,
     /// Each attempt in progress is a reader of its keys.
     in_progress: RwLocks<Key>,
 }
 
 /// An attempt in progress. It counts as failed from its start, so that parallel guesses cannot exceed the limit.
-pub(crate) struct Attempt<'a> {
-    limiter: &'a RateLimiter<Key>,
+pub(crate) struct Attempt {
+    limiter: Arc<RateLimiter<Key>>,
     keys: Vec<Key>,
     _readers: Vec<OwnedRwLockReadGuard<()>>,
 }
 
-impl Attempt<'_> {
+impl Attempt {
     /// Removes the attempt from the count, because the login was correct.
     pub(crate) fn refund(self) {
         self.limiter.refund(self.keys);
@@ -45,23 +46,23 @@ enum Key {
 
 impl Default for LoginLimiter {
     fn default() -> Self {
-        Self { limiter: RateLimiter::with_refill(REFILL, BURST), in_progress: RwLocks::default() }
+        Self { limiter: Arc::new(RateLimiter::with_refill(REFILL, BURST)), in_progress: RwLocks::default() }
     }
 }
 
 impl LoginLimiter {
     /// Counts an attempt. An error contains the seconds to wait.
-    pub(crate) async fn attempt(&self, account: &str, address: IpAddr) -> Result<Attempt<'_>, u64> {
+    pub(crate) async fn attempt(&self, account: &str, address: IpAddr) -> Result<Attempt, u64> {
         self.begin(keys(account, address), Instant::now).await
     }
 
     /// Counts a code that the control node sends to an issuer. A limit for each rule would let strangers block it.
-    pub(crate) async fn attempt_code(&self, address: IpAddr) -> Result<Attempt<'_>, u64> {
+    pub(crate) async fn attempt_code(&self, address: IpAddr) -> Result<Attempt, u64> {
         self.begin(vec![Key::Codes(ClientSubnet::from_ip(address))], Instant::now).await
     }
 
     /// All callers lock an account before a subnet, so none waits for another in a circle.
-    async fn begin(&self, keys: Vec<Key>, now: impl Fn() -> Instant) -> Result<Attempt<'_>, u64> {
+    async fn begin(&self, keys: Vec<Key>, now: impl Fn() -> Instant) -> Result<Attempt, u64> {
         let mut readers = Vec::new();
         for key in &keys {
             readers.push(self.in_progress.get(key.clone()).read_owned().await);
@@ -76,7 +77,7 @@ impl LoginLimiter {
             self.limiter.check_at(keys.clone(), now()).map_err(retry_after_seconds)?;
             readers.extend(writers.into_iter().map(OwnedRwLockWriteGuard::downgrade));
         }
-        Ok(Attempt { limiter: &self.limiter, keys, _readers: readers })
+        Ok(Attempt { limiter: Arc::clone(&self.limiter), keys, _readers: readers })
     }
 }
 

@@ -41,18 +41,38 @@ async fn login(
 pub(super) async fn log_in(app: &App, from: SocketAddr, request: &RequestContext, body: LoginRequest) -> Result<LoginReply> {
     // A login without a leader checks no password, so it must not count.
     let state = app.store.read().await?;
-    let attempt = app.login_limiter().attempt(&body.username, from.ip()).await.map_err(too_many)?;
     let user = find(&state, &body.username);
     let hash = user.as_ref().map(|u| u.password_hash.clone());
-    let right = app.passwords().verify(hash, body.password).await?;
+    let right = check_password(app, from, &body.username, hash, body.password).await?;
     // Unknown user names are not recorded, because people sometimes type their password there.
     let known = user.as_ref().map(|user| user.username.to_string()).unwrap_or_default();
-    let Some(user) = user.filter(|_| right) else {
-        return Err(ApiError::new(ErrorCode::WrongLogin, "wrong username or password").with_login_user(known));
-    };
-    attempt.refund();
+    let user = user.filter(|_| right).ok_or_else(|| wrong_login(known))?;
     let note = AuditContext { user: user.username.to_string(), user_id: Some(user.id), ..AuditContext::clone(&request.1) };
     create_session(app, &user, note).await
+}
+
+/// Verifies a password within the login limits. `hash` is None for an unknown user.
+pub(super) async fn check_password(
+    app: &App,
+    from: SocketAddr,
+    username: &str,
+    hash: Option<String>,
+    password: String,
+) -> Result<bool> {
+    let (attempt, app) = (app.login_limiter().attempt(username, from.ip()).await.map_err(too_many)?, app.clone());
+    // The task outlives a caller that gives up, whose correct password would otherwise count as wrong.
+    let check = tokio::spawn(async move {
+        let right = app.passwords().verify(hash, password).await?;
+        if right {
+            attempt.refund();
+        }
+        Ok(right)
+    });
+    check.await.map_err(ApiError::internal)?
+}
+
+fn wrong_login(user: String) -> ApiError {
+    ApiError::new(ErrorCode::WrongLogin, "wrong username or password").with_login_user(user)
 }
 
 pub(super) fn too_many(after: u64) -> ApiError {
@@ -81,7 +101,16 @@ async fn create_session(app: &App, user: &Account, note: AuditContext) -> Result
         version: Revision(0),
     };
     let note = AuditContext { token: Some(token.id), ..note };
-    app.commit(&RequestContext::new(request, Arc::new(note)), Command::CreateToken(token)).await?;
+    let (id, request) = (token.id, RequestContext::new(request, Arc::new(note)));
+    let (_, state) = app.commit_and_read(&request, Command::CreateToken(token)).await?;
+    // A new password ends only the sessions before it in the log. This one is harmless as long as its token stays here.
+    if state.user(user.id).is_none_or(|now| now.password_hash != user.password_hash) {
+        if state.token(id).is_some() {
+            let revocation = RequestContext::new(request.derive_id("revocation"), request.1);
+            app.commit(&revocation, Command::RevokeTokens { ids: vec![id] }).await?;
+        }
+        return Err(wrong_login(user.username.to_string()));
+    }
     Ok(LoginReply { token: clear, expires_at, user: view::account(user) })
 }
 

@@ -7,11 +7,11 @@ use ring_api::errors::ErrorCode;
 use ring_api::model::{self, ChangePassword, ChangeUser, CreateUser, ObjectReply, RevisionReply};
 use ring_ca::ids;
 use ring_state::{Command, Role, UserUpdate};
-use ring_types::UserId;
+use ring_types::{Feature, UserId};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
-use super::login::too_many;
+use super::login::check_password;
 use crate::auth::Caller;
 use crate::body::{Body, Id, Json};
 use crate::commit::{self, RequestContext};
@@ -88,7 +88,7 @@ async fn update_user(
         None => None,
     };
     let role = body.role.map(view::role_of);
-    let update = UserUpdate { id, username, password_hash, role, revoke_tokens: body.revoke_tokens };
+    let update = UserUpdate { id, username, password_hash, role, revoke_tokens: body.revoke_tokens, expected_version: None };
     commit_user(&app, request, id, command(&app, update)).await
 }
 
@@ -108,16 +108,16 @@ async fn change_own_password(
     }
     let (id, username) = (caller.user.id, caller.user.username.as_str());
     let state = app.store.read().await?;
-    // Otherwise a stolen token could be used to guess the password.
-    let attempt = app.login_limiter().attempt(username, from.ip()).await.map_err(too_many)?;
     let current = state.user(id).map(|user| user.password_hash.clone());
-    if !app.passwords().verify(current, body.current_password).await? {
+    // Without the login limits, a stolen token could be used to guess the password.
+    if !check_password(&app, from, username, current, body.current_password).await? {
         return Err(ApiError::forbidden("the current password is wrong")
             .hint("an administrator can set a new one: ring user update USER --password -"));
     }
-    attempt.refund();
     let password_hash = Some(app.passwords().hash(body.new_password).await?);
-    let update = UserUpdate { id, username: None, password_hash, role: None, revoke_tokens: body.revoke_tokens };
+    let expected_version = state.user(id).map(|user| user.version).filter(|_| state.has(Feature::ConditionalUserUpdates));
+    let update =
+        UserUpdate { id, username: None, password_hash, role: None, revoke_tokens: body.revoke_tokens, expected_version };
     commit_user(&app, request, id, command(&app, update)).await
 }
 

@@ -42,6 +42,31 @@ async fn parallel_logins_with_the_correct_password_all_succeed() {
     for answer in futures::future::join_all((0..25).map(|_| caller.post("/login", &login))).await {
         assert_eq!(answer.status, 200, "{}", answer.body);
     }
+    // At the first answer, the other callers give up.
+    for _ in 0..4 {
+        let logins = (0..10).map(|_| Box::pin(caller.post("/login", &login)));
+        futures::future::select_all(logins).await.0.expect(200);
+    }
+    control.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_old_password_keeps_no_access_after_a_concurrent_change() {
+    let control = TestControlNode::first().await;
+    let (admin, caller) = (control.admin().await, control.anonymous());
+    let changes = ["first", "second"].map(|new| json!({ "current_password": PASSWORD, "new_password": new }));
+    let login = json!({ "username": "admin", "password": PASSWORD });
+    let (changed, logins) = tokio::join!(
+        futures::future::join_all(changes.iter().map(|change| admin.post("/users/me/password", change))),
+        futures::future::join_all((0..7).map(|_| caller.post("/login", &login))),
+    );
+    for token in logins.iter().filter_map(|answer| answer.body["token"].as_str()) {
+        let authorization = format!("Bearer {token}");
+        assert_eq!(caller.send(Method::GET, "/users/me", None, &[("authorization", &authorization)]).await.status, 401);
+    }
+    let accepted: Vec<_> = changes.iter().zip(&changed).filter(|(_, answer)| answer.status == 200).collect();
+    assert_eq!(accepted.len(), 1, "only one password can be valid");
+    caller.post("/login", &json!({ "username": "admin", "password": accepted[0].0["new_password"] })).await.expect(200);
     control.stop().await;
 }
 

@@ -253,7 +253,8 @@ pub(crate) fn fourth_level() -> [(&'static str, Command); 4] {
         hold: true,
     };
     let report = InstanceReport { prepared: true, ..InstanceReport::new(INSTANCE, InstanceState::Preparing) };
-    let update = UserUpdate { id: USER, username: None, password_hash: None, role: None, revoke_tokens: true };
+    let update =
+        UserUpdate { id: USER, username: None, password_hash: None, role: None, revoke_tokens: true, expected_version: None };
     let config = ApplyConfig { binary: [("logo".to_owned(), vec![0xff, 0, 0xe4])].into(), ..config() };
     let (namespaces, configs) = (Vec::new(), vec![config]);
     [
@@ -287,6 +288,7 @@ fn access() -> Vec<Command> {
             password_hash: Some("$argon2id$y".to_owned()),
             role: Some(Role::Viewer),
             revoke_tokens: false,
+            expected_version: None,
         }),
         Command::DeleteUser { id: USER },
         Command::CreateToken(token()),

@@ -7,11 +7,11 @@ use ring_state::{
     PlacementNote, RejectedNodes, RejectionReason, ReleaseCommand, Row,
 };
 use ring_types::network::HostSuffix;
-use ring_types::{InstanceState, Interruption, NodeInfo, OneOff, Span, Specification};
+use ring_types::{InstanceState, Interruption, NodeInfo, OneOff, Revision, Span, Specification};
 
-use crate::{AT, DEPLOYMENT, INSTANCE, LATER, NODE, OLDER, object, release, spec};
+use crate::{AT, DEPLOYMENT, INSTANCE, LATER, NODE, OLDER, USER, object, release, spec};
 
-pub(crate) fn commands() -> [(&'static str, Command); 5] {
+pub(crate) fn commands() -> [(&'static str, Command); 6] {
     let interruption = Some(Interruption::HostShutdown);
     let report = InstanceReport { interruption, ..InstanceReport::new(INSTANCE, InstanceState::Exited) };
     let update = NodeUpdate { drain: Some(Span::seconds(90)), until_return: true, shutdown: true, ..NodeUpdate::new(NODE) };
@@ -32,6 +32,17 @@ pub(crate) fn commands() -> [(&'static str, Command); 5] {
         ),
         ("apply_single_services", Command::Release(Box::new(ReleaseCommand::Apply(partial)))),
         ("report_interruption", Command::Report { node: NODE, epoch: None, reports: vec![report] }),
+        (
+            "update_user_conditional",
+            Command::UpdateUser(ring_state::UserUpdate {
+                id: USER,
+                username: None,
+                password_hash: Some("$argon2id$z".to_owned()),
+                role: None,
+                revoke_tokens: false,
+                expected_version: Some(Revision(7)),
+            }),
+        ),
         ("update_node_shutdown", Command::UpdateNode(update)),
         (
             "plan_kept_capacity",

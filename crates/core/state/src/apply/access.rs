@@ -28,6 +28,9 @@ impl Tx<'_> {
 
     pub(super) fn update_user(&mut self, update: &UserUpdate) -> CommandResult {
         let current = self.user(update.id)?;
+        if update.expected_version.is_some_and(|expected| expected != current.version) {
+            return Err(reason!(UserChanged, user = current.username));
+        }
         if let Some(name) = &update.username
             && self.state.user_named(name).is_some_and(|other| other.id != update.id)
         {

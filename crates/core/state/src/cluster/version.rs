@@ -71,7 +71,10 @@ pub(crate) fn of_event_filters(filters: &[EventFilter]) -> Option<Feature> {
 }
 
 pub(crate) fn of_user_update(update: &UserUpdate) -> Option<Feature> {
-    update.revoke_tokens.then_some(Feature::RevokeTokens)
+    Feature::newest(Feature::used([
+        (update.revoke_tokens, Feature::RevokeTokens),
+        (update.expected_version.is_some(), Feature::ConditionalUserUpdates),
+    ]))
 }
 
 pub(crate) fn of_join_token(token: &JoinToken) -> Option<Feature> {

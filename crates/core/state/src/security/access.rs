@@ -15,6 +15,8 @@ pub struct UserUpdate {
     pub role: Option<Role>,
     /// Also revokes the API tokens. Below cluster version 4, each new password does that.
     pub revoke_tokens: bool,
+    /// The version of the user whose password the caller has proved. Any other version rejects the change.
+    pub expected_version: Option<Revision>,
 }
 
 /// A login session or an API token. The state contains only its hash.

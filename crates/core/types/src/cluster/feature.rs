@@ -191,6 +191,8 @@ features! {
         UnavailablePage = "unavailable_page";
         /// Control nodes pace new sessions, and keep the open ones through an election.
         SessionAdmission = "sessions that wait for their turn";
+        /// Before, a change with the old password could overwrite a newer one.
+        ConditionalUserUpdates = "a change of an unchanged user";
     }
 }
 

@@ -178,7 +178,14 @@ fn deployments_and_objects() -> Vec<Case> {
 fn access() -> Vec<Case> {
     let (user, token, join_token) = (UserId(ID), TokenId(ID), JoinTokenId(ID));
     let update = |revoke_tokens| {
-        Command::UpdateUser(UserUpdate { id: user, username: None, password_hash: None, role: None, revoke_tokens })
+        Command::UpdateUser(UserUpdate {
+            id: user,
+            username: None,
+            password_hash: None,
+            role: None,
+            revoke_tokens,
+            expected_version: None,
+        })
     };
     let create_user = Command::CreateUser { id: user, username: name("bob"), password_hash: String::new(), role: Role::Viewer };
     let create_join_token = Command::CreateJoinToken(JoinToken {

@@ -128,6 +128,8 @@ reasons! {
     308 CaRotationUnconfirmed { count } Invalid
         "the rotation of the certificate authority still waits for {count} of the hosts; start those that `ring cluster status` \
          lists, or exclude them with `ring cluster ca rotate --force`";
+    309 UserChanged { user } Stale
+        "another request has just changed user '{user}', so this password was not set; log in with the current one";
 
     // Namespaces, secrets, configs and volumes. A `user` is a deployment in the same namespace.
     400 NamespaceNotEmpty { namespace, counts } Conflict
