@@ -1,6 +1,7 @@
 //! Tests a rolling upgrade from the previous release, and the rejection of this release by an upgraded cluster.
 
 mod elections;
+mod passwords;
 
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;

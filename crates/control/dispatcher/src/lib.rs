@@ -56,6 +56,7 @@ pub use members::{control_addresses, current_members};
 pub use peer_auth::{PeerAuthorizer, is_removal_of, new_incarnation};
 pub use peers::Peers;
 pub use provision::stored_images;
+pub use released::passwords::{PasswordError, confirm_password, password_change_id};
 pub use removals::{Readers, Removals};
 pub use request_error::AgentRequestError;
 pub use security::SecurityPolicy;

@@ -1,5 +1,7 @@
 //! Code that exists only for clusters of released versions.
 
+pub(crate) mod passwords;
+
 use ring_state::InstanceReport;
 use ring_types::{ClusterVersion, ExitOutcome, Feature, NodeInfo, UnknownExit};
 

@@ -6,7 +6,9 @@ use axum::extract::{ConnectInfo, State as Shared};
 use ring_api::errors::ErrorCode;
 use ring_api::model::{self, ChangePassword, ChangeUser, CreateUser, ObjectReply, RevisionReply};
 use ring_ca::ids;
-use ring_state::{Command, Role, UserUpdate};
+use ring_dispatcher::{PasswordError, confirm_password, password_change_id};
+use ring_state::{Command, Role, State, UserUpdate};
+use ring_store::Committed;
 use ring_types::{Feature, UserId};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
@@ -63,7 +65,8 @@ async fn create_user(
     let password_hash = app.passwords().hash(body.password).await?;
     let id = UserId(ids::derive(request.0, "user"));
     let command = Command::CreateUser { id, username, password_hash, role: view::role_of(body.role) };
-    commit_user(&app, request, id, command).await
+    let done = app.commit(&request, command).await?;
+    user_reply(&app, id, &done).await
 }
 
 /// Changes a user. Only an administrator can change passwords and other administrators. A new password ends the login sessions of
@@ -89,7 +92,14 @@ async fn update_user(
     };
     let role = body.role.map(view::role_of);
     let update = UserUpdate { id, username, password_hash, role, revoke_tokens: body.revoke_tokens, expected_version: None };
-    commit_user(&app, request, id, command(&app, update)).await
+    // A repeated request returns the first success, so an overtaken reset is committed again instead of refused.
+    let again = RequestContext::new(request.derive_id("again"), request.1.clone());
+    for request in [request, again] {
+        if let Some(done) = commit_update(&app, &request, &app.store.read().await?, &update).await? {
+            return user_reply(&app, id, &done).await;
+        }
+    }
+    Err(overtaken())
 }
 
 /// Changes the password of the caller. All its login sessions end, including the current one.
@@ -118,7 +128,10 @@ async fn change_own_password(
     let expected_version = state.user(id).map(|user| user.version).filter(|_| state.has(Feature::ConditionalUserUpdates));
     let update =
         UserUpdate { id, username: None, password_hash, role: None, revoke_tokens: body.revoke_tokens, expected_version };
-    commit_user(&app, request, id, command(&app, update)).await
+    let shared_id = state.user(id).and_then(|user| password_change_id(&state, user));
+    let request = RequestContext::new(shared_id.unwrap_or(request.0), request.1);
+    let done = commit_update(&app, &request, &state, &update).await?.ok_or_else(overtaken)?;
+    user_reply(&app, id, &done).await
 }
 
 /// Only administrators can change and delete administrators. The role may have changed just now, so the check uses the current
@@ -140,8 +153,24 @@ fn command(app: &App, update: UserUpdate) -> Command {
     if app.store.local_state().check_version(&command).is_some() { without } else { command }
 }
 
-async fn commit_user(app: &App, request: RequestContext, id: UserId, command: Command) -> Result<Json<ObjectReply<model::User>>> {
-    let (done, state) = app.commit_and_read(&request, command).await?;
+/// `before` is a state from this request. None if another request has overtaken the new password.
+async fn commit_update(app: &App, request: &RequestContext, before: &State, update: &UserUpdate) -> Result<Option<Committed>> {
+    let done = app.commit(request, command(app, update.clone())).await?;
+    match confirm_password(&app.store, before, update, &done).await {
+        Ok(()) => Ok(Some(done)),
+        Err(PasswordError::Overtaken) => Ok(None),
+        Err(PasswordError::Propose(error)) => Err(error.into()),
+        Err(PasswordError::Read(error)) => Err(error.into()),
+    }
+}
+
+fn overtaken() -> ApiError {
+    let error = ApiError::new(ErrorCode::ObjectConflict, PasswordError::Overtaken.to_string());
+    error.hint("log in with the current password, or let an administrator set a new one").after_commit()
+}
+
+async fn user_reply(app: &App, id: UserId, done: &Committed) -> Result<Json<ObjectReply<model::User>>> {
+    let state = app.wait_applied(done).await?;
     let user = state.user(id).ok_or_else(|| ApiError::not_found(ErrorCode::UserNotFound, id))?;
     Ok(Json(ObjectReply { object: view::account(user), revision: done.revision.0 }))
 }

@@ -81,6 +81,9 @@ pub enum NodeError {
     /// The join token is invalid.
     #[error(transparent)]
     Token(#[from] JoinTokenError),
+    /// A concurrent change has replaced the password of a reset.
+    #[error("another request has just changed the password of user '{0}': run the command again")]
+    PasswordOvertaken(String),
     /// The cluster rejected this host.
     #[error("the cluster rejected this host: {0}")]
     Rejected(String),
