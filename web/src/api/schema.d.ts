@@ -435,6 +435,7 @@ export interface components {
             previous?: components["schemas"]["PreviousVersion"] | null;
             release?: string | null;
             verdict?: components["schemas"]["Verdict"] | null;
+            warnings?: string[];
         };
         DeploymentEvent: {
             deployment_id: components["schemas"]["Id"];
@@ -707,6 +708,7 @@ export interface components {
         Kind: "worker" | "job";
         ListedDeployment: components["schemas"]["Deployment"] & {
             verdict?: components["schemas"]["Verdict"] | null;
+            warnings?: string[];
         };
         ListedRoute: {
             deployment: string;

@@ -391,4 +391,10 @@ fn an_unchanged_manifest_says_once_that_its_tags_may_have_moved() {
                     hint: deploy the current image with: ring deployment restart ci/web\n";
     assert_eq!(run("unchanged", &tagged.replacen("app:1", &pinned_image(), 1), &["--detach"]), expected);
     assert_eq!(run("updated", &tagged, &["--detach"]), "");
+
+    let waiting = json!({ "kind": "worker", "status": "pending", "replicas": 0, "instances": [] });
+    let ready = json!({ "kind": "worker", "replicas": 1 });
+    let script = Script::new("unchanged", vec![(FIRST, "api", vec![waiting, ready.clone()]), (SECOND, "web", vec![ready])]);
+    let ran = apply(&Stub::start(move |request| script.answer(request)), &tagged, &[]);
+    assert!(ran.err.starts_with(expected), "a worker without an instance has no image to keep: {ran:?}");
 }

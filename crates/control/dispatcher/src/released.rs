@@ -35,6 +35,7 @@ pub(super) fn downgrade_report(level: ClusterVersion, report: &mut InstanceRepor
     if !level.has(Feature::Problems) {
         report.memory_kills = 0;
     }
+    report.local_image &= level.has(Feature::JobImages);
     if !level.has(Feature::Interruptions) {
         report.drop_interruption();
     }

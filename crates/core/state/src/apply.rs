@@ -20,6 +20,7 @@ mod images;
 mod incarnation;
 mod ingress;
 mod instances;
+mod job_images;
 mod keys;
 mod lineage;
 mod migration;

@@ -223,6 +223,8 @@ pub struct Instance {
     pub interruption: Option<Interruption>,
     /// See [`crate::InstanceReport::memory_kills`].
     pub memory_kills: u32,
+    /// See [`crate::InstanceReport::local_image`].
+    pub local_image: bool,
     /// The instance has the host name of its slot. Requires cluster version 6.
     pub host_suffix: Option<HostSuffix>,
     /// Index of the log entry that last changed the object.

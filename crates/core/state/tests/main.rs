@@ -12,6 +12,7 @@ mod hosts;
 mod images;
 mod indexes;
 mod ingress;
+mod job_images;
 mod keys;
 mod levels;
 mod network;

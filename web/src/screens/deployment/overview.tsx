@@ -4,7 +4,7 @@ import { bytes, number, shortId, words } from "../../format";
 import { type Health, statusHealth } from "../../state/health";
 import { linkTo } from "../../state/live";
 import { can } from "../../state/session";
-import { Card, Empty, Loaded } from "../../ui/layout";
+import { Card, Empty, Loaded, Notice } from "../../ui/layout";
 import { Table } from "../../ui/table";
 import { Message, Status, Time } from "../../ui/values";
 import { Schedule } from "../jobs";
@@ -96,6 +96,9 @@ export function Overview({ row, details, versions }: { row: Row; details: Api["D
           subject.kind === "route" ? routes.includes(subject.name) : kind === "worker_crashes" && subject.name === row.name
         }
       />
+      {details.warnings?.map((text) => (
+        <Notice key={text} tone="warn" title={`Check ${row.name}`} text={text} />
+      ))}
       {row.is_schedule ? (
         <Card title="Schedule">
           <Schedule row={row} />

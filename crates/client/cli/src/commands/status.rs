@@ -59,8 +59,8 @@ pub(crate) async fn run(client: &Client, args: StatusArgs) -> Result<Reply, CliE
     for problem in problems.iter_mut().filter(|one| one.next_step == own) {
         problem.next_step = format!("ring deployment events {name}");
     }
-    let (canary, warning) = inspect::canary(client, &details).await;
-    Ok(Reply::view(ShortView { details, canary, problems }, format).warn(warning).exit(exit))
+    let (canary, warnings) = inspect::canary_and_warnings(client, &details).await;
+    Ok(Reply::view(ShortView { details, canary, problems }, format).warn(warnings).exit(exit))
 }
 
 async fn own_problems(client: &Client, deployment: &Deployment) -> Result<Vec<OpenProblem>, ClientError> {

@@ -83,11 +83,14 @@ pub(crate) fn deployment_details(state: &State, found: &Deployment) -> model::De
     details.previous = previous_version(found);
     details.anonymous_volumes.clone_from(&found.anonymous_volumes);
     details.verdict = verdict(found);
+    details.warnings = state.build_warnings(found);
     details
 }
 
 pub(crate) fn listed_deployment(state: &State, found: &Deployment) -> model::ListedDeployment {
-    model::ListedDeployment::new(deployment(state, found), verdict(found))
+    let mut listed = model::ListedDeployment::new(deployment(state, found), verdict(found));
+    listed.warnings = state.build_warnings(found);
+    listed
 }
 
 fn previous_version(found: &Deployment) -> Option<model::PreviousVersion> {
@@ -218,6 +221,7 @@ const fn kind(kind: EventKind) -> &'static str {
         EventKind::CanaryStarted => "canary_started",
         EventKind::CanaryChanged => "canary_changed",
         EventKind::CanaryPromoted => "canary_promoted",
+        EventKind::JobImage => "job_image",
         EventKind::CertificateFailed => "certificate_failed",
     }
 }

@@ -230,12 +230,15 @@ pub struct ListedDeployment {
     /// Absent below cluster version 6, and for a job that has ended before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<Verdict>,
+    /// Risks that the status does not show, such as a build with which a job in `depends_on` has not run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 impl ListedDeployment {
     /// Combines both parts.
     pub const fn new(deployment: Deployment, verdict: Option<Verdict>) -> Self {
-        Self { deployment, verdict }
+        Self { deployment, verdict, warnings: Vec::new() }
     }
 }
 
@@ -263,6 +266,9 @@ pub struct DeploymentDetails {
     /// Absent below cluster version 6, and for a job that has ended before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<Verdict>,
+    /// Risks that the status does not show, such as a build with which a job in `depends_on` has not run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// The version that ran before a deployment.
@@ -284,7 +290,15 @@ struct ManifestDeployment {}
 impl DeploymentDetails {
     /// Combines both parts.
     pub const fn new(deployment: Deployment, manifest: Option<serde_json::Map<String, serde_json::Value>>) -> Self {
-        Self { deployment, manifest, release: None, previous: None, anonymous_volumes: Vec::new(), verdict: None }
+        Self {
+            deployment,
+            manifest,
+            release: None,
+            previous: None,
+            anonymous_volumes: Vec::new(),
+            verdict: None,
+            warnings: Vec::new(),
+        }
     }
 }
 

@@ -317,6 +317,7 @@ pub(crate) fn instance() -> Instance {
         pull: None,
         interruption: None,
         memory_kills: 0,
+        local_image: false,
         host_suffix: None,
     }
 }

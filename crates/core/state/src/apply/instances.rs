@@ -68,6 +68,7 @@ impl Tx<'_> {
         }
         after.started_at = after.started_at.or(report.started_at);
         after.prepared |= report.prepared;
+        after.local_image |= report.local_image;
         after.memory_kills = after.memory_kills.max(report.memory_kills);
         after.pull = report.pull.map(Box::new);
         after.process_ended |= report.process_ended && self.is_worker(before);
@@ -226,6 +227,7 @@ impl Tx<'_> {
         });
         if new_digest {
             self.record_member_digest(deployment.id);
+            self.record_build_warnings(deployment.id);
         }
     }
 

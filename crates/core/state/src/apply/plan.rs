@@ -88,6 +88,7 @@ impl Tx<'_> {
             && self.node_fits(&node, deployment, planned)
             && self.volumes_allow(node.id, deployment, planned.slot);
         let Some(gpus) = self.state.select_gpus(&node, deployment, planned.slot).filter(|_| fits) else { return false };
+        self.follow_job_image(deployment, node.id);
         let (restarts, start_failures) = self.slot_history(deployment, planned);
         let instance = Instance {
             id: planned.id,
@@ -123,26 +124,29 @@ impl Tx<'_> {
             version: self.revision,
             interruption: None,
             memory_kills: 0,
+            local_image: false,
             host_suffix: self.state.select_host_suffix(deployment, planned.slot, &node, planned.hold),
         };
-        // Compose restarts the same container, so its users expect these files.
-        let loses_files = planned.restart && self.state.keeps_host_names(deployment) && !deployment.spec.image.is_empty();
-        let note = if loses_files { "; the restart discards all files outside of volumes" } else { "" };
-        let message = format!("assigned to {}{note}", node.name);
-        let place = EventSubject::instance(&instance);
         self.put_instance(instance);
         self.start_migration(deployment);
         self.ensure_replica_volumes(deployment, planned.slot, planned.id);
         self.bind_volumes(node.id, deployment, planned.slot);
         self.bind_slot(deployment, planned.slot, node.id);
-        let retried = self.retry_message(deployment, planned);
-        self.event(deployment.id, EventLevel::Info, EventKind::InstanceAssigned, place, message);
-        if let Some(message) = retried {
-            let place = EventSubject(Some(planned.id), Some(planned.node));
-            self.event(deployment.id, EventLevel::Warning, EventKind::Retried, place, message);
-        }
+        self.record_assignment(deployment, planned, &node);
         self.record_creation(deployment, planned.restart);
         true
+    }
+
+    fn record_assignment(&mut self, deployment: &Deployment, planned: &PlannedInstance, node: &Node) {
+        // Compose restarts the same container, so its users expect these files.
+        let loses_files = planned.restart && self.state.keeps_host_names(deployment) && !deployment.spec.image.is_empty();
+        let note = if loses_files { "; the restart discards all files outside of volumes" } else { "" };
+        let place = || EventSubject(Some(planned.id), Some(planned.node));
+        let message = format!("assigned to {}{note}", node.name);
+        self.event(deployment.id, EventLevel::Info, EventKind::InstanceAssigned, place(), message);
+        if let Some(message) = self.retry_message(deployment, planned) {
+            self.event(deployment.id, EventLevel::Warning, EventKind::Retried, place(), message);
+        }
     }
 
     /// Counts a restart, and records that dependencies and concurrency group have allowed the first instance.

@@ -99,6 +99,7 @@ impl Tx<'_> {
             EventKind::InstanceLost | EventKind::RunSkipped | EventKind::Autoscaled | EventKind::CertificateFailed => {
                 TimelineKind::Deployment
             }
+            EventKind::JobImage if level == EventLevel::Warning => TimelineKind::Deployment,
             // The old version gets the same event.
             EventKind::RolloutFailed if self.state.deployment(id).is_some_and(|one| one.has_failed_rollout()) => {
                 TimelineKind::Deployment

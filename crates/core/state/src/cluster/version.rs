@@ -107,6 +107,7 @@ pub(crate) fn of_report(epoch: Option<Epoch>, reports: &[InstanceReport]) -> Opt
             (report.health.as_ref().is_some_and(|health| health.unproven.is_some()), Feature::Evidence),
             (report.obstacle.is_some() || report.pull.is_some(), Feature::TypedCauses),
             (report.memory_kills > 0, Feature::Problems),
+            (report.local_image, Feature::JobImages),
             (report.interruption.is_some(), Feature::Interruptions),
             (report.process_ended || !report.volumes.is_empty(), Feature::DataReport),
             (report.prepared, Feature::PreparedReport),

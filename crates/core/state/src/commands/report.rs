@@ -37,6 +37,8 @@ pub struct InstanceReport {
     /// The processes that the kernel has killed for memory since the start, while the instance kept running. Requires cluster
     /// version 6.
     pub memory_kills: u32,
+    /// No registry is known to have `image_digest`. Requires cluster version 6.
+    pub local_image: bool,
 }
 
 impl InstanceReport {
@@ -59,6 +61,7 @@ impl InstanceReport {
             pull: None,
             interruption: None,
             memory_kills: 0,
+            local_image: false,
         }
     }
 

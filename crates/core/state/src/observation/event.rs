@@ -68,6 +68,8 @@ pub enum EventKind {
     CertificateIssued,
     /// The leader could not get a certificate for a route. Requires cluster version 4.
     CertificateFailed,
+    /// A deployment has the build of a job that it depends on, or another one of the same tag. Requires cluster version 6.
+    JobImage,
 }
 
 /// An event of a deployment.

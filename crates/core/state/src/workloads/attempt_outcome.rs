@@ -138,6 +138,7 @@ mod tests {
             pull: None,
             interruption: None,
             memory_kills: 0,
+            local_image: false,
             host_suffix: None,
         }
     }

@@ -193,6 +193,8 @@ features! {
         SessionAdmission = "sessions that wait for their turn";
         /// Before, a change with the old password could overwrite a newer one.
         ConditionalUserUpdates = "a change of an unchanged user";
+        /// A deployment takes the digest of a job that it waits for. Reports say whether a registry has the image.
+        JobImages = "the image of a dependency";
     }
 }
 

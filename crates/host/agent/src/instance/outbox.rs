@@ -127,10 +127,12 @@ fn merge_earlier(report: &mut InstanceReport, earlier: InstanceReport) {
         pull: _,
         interruption,
         memory_kills,
+        local_image,
     } = earlier;
     report.state = report.state.max(state);
     report.address = report.address.take().or(address);
     report.image_digest = report.image_digest.take().or(image_digest);
+    report.local_image |= local_image;
     report.started_at = report.started_at.or(started_at);
     report.exit = report.exit.take().or(exit);
     report.obstacle = report.obstacle.or(obstacle);

@@ -116,6 +116,7 @@ pub(super) fn report(report: &InstanceReport, level: ClusterVersion) -> ring_pro
     if !level.has(Feature::Problems) {
         report.memory_kills = 0;
     }
+    report.local_image &= level.has(Feature::JobImages);
     if !level.has(Feature::Interruptions) {
         report.drop_interruption();
     }

@@ -4,14 +4,19 @@ use std::collections::BTreeSet;
 
 use ring_api::manifest::ParsedManifest;
 use ring_api::model::{Applied, ApplyOutcome};
-use ring_types::{Kind, PullPolicy, RuntimeKind};
+use ring_types::{DeploymentId, Kind, PullPolicy, RuntimeKind};
 
 use crate::text::first_names;
 
-/// One message for all these deployments. With `rerun`, it omits jobs, because a new run resolves the tag again.
-pub(super) fn note(manifest: &ParsedManifest, applied: &[Applied], rerun: bool) -> Option<String> {
-    let unchanged: BTreeSet<_> =
-        applied.iter().filter(|one| one.outcome == ApplyOutcome::Unchanged).map(|one| one.label.as_str()).collect();
+/// One message for all these deployments. It omits those that still get an image: the `unstarted` ones, and jobs with `rerun`.
+pub(super) fn note(
+    manifest: &ParsedManifest,
+    applied: &[Applied],
+    unstarted: &BTreeSet<DeploymentId>,
+    rerun: bool,
+) -> Option<String> {
+    let keeps_image = |one: &&Applied| one.outcome == ApplyOutcome::Unchanged && !unstarted.contains(&one.id);
+    let unchanged: BTreeSet<_> = applied.iter().filter(keeps_image).map(|one| one.label.as_str()).collect();
     let (mut jobs, mut workers) = (Vec::new(), Vec::new());
     for entry in manifest.deployments.iter().filter(|entry| unchanged.contains(entry.label.as_str())) {
         let spec = &entry.spec;

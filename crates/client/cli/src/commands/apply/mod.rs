@@ -182,8 +182,8 @@ async fn send(
     release::apply(client, loaded, options).await
 }
 
-/// The last known state of the deployments, and the result of the command.
-type Started = (Vec<Deployment>, Result<Reply, CliError>);
+/// The end of the wait, and the result of the command.
+type Waited = (WaitEnd, Result<Reply, CliError>);
 
 /// Waits as requested.
 async fn wait(
@@ -191,22 +191,23 @@ async fn wait(
     args: &ApplyArgs,
     LoadedManifest { manifest, project, .. }: &LoadedManifest,
     details: &ApplyDetails,
-) -> Result<(WaitEnd, Result<Reply, CliError>), CliError> {
+) -> Result<Waited, CliError> {
     let reply = &details.reply;
     let groups = if args.detach { DeploymentGroups::default() } else { unchanged::group(client, &reply.deployments).await? };
     // The tags of a project are already compared.
-    if let Some(note) = image_tags::note(manifest, &reply.deployments, args.rerun).filter(|_| project.is_none()) {
+    if let Some(note) =
+        image_tags::note(manifest, &reply.deployments, &groups.unstarted, args.rerun).filter(|_| project.is_none())
+    {
         print_note(&note);
     }
-    let (deployments, result) = match (args.wait, args.detach) {
+    match (args.wait, args.detach) {
         (true, _) => {
             let output = if args.logs { JobOutput::follow(client, &jobs(manifest, &groups.active)) } else { JobOutput::none() };
-            return wait_done(client, manifest, details.release.as_ref(), groups, output, args.timeout).await;
+            wait_done(client, manifest, details.release.as_ref(), groups, output, args.timeout).await
         }
-        (_, true) => (Vec::new(), Ok(Reply::default())),
-        _ => wait_started(client, groups, args.timeout).await?,
-    };
-    Ok((WaitEnd { deployments, ..WaitEnd::default() }, result))
+        (_, true) => Ok((WaitEnd::default(), Ok(Reply::default()))),
+        _ => wait_started(client, groups, args.timeout).await,
+    }
 }
 
 /// Another request can scale a worker to zero before the wait has seen its replicas. The worker is then done, but untested.
@@ -227,7 +228,7 @@ async fn wait_done(
     groups: DeploymentGroups,
     output: JobOutput,
     limit: Option<Span>,
-) -> Result<(WaitEnd, Result<Reply, CliError>), CliError> {
+) -> Result<Waited, CliError> {
     let wait = Wait { client, until: Until::Done, timeout: limit.map(Span::duration) };
     let release = release.map(|one| ReleaseId::new(&one.namespace, &one.name, one.number));
     let mut end = wait.observe(all_watched(&groups), output, release).await?;
@@ -341,31 +342,32 @@ fn outdated_warning(outdated: &Outdated) -> String {
 
 /// Waits until each deployment has started, has crashed or needs an action of the user. Problems are only warnings, because the manifest is
 /// applied.
-async fn wait_started(client: &Client, groups: DeploymentGroups, limit: Option<Span>) -> Result<Started, CliError> {
+async fn wait_started(client: &Client, groups: DeploymentGroups, limit: Option<Span>) -> Result<Waited, CliError> {
     let timeout = limit.map_or(START_TIMEOUT, Span::duration);
     let wait = Wait { client, until: Until::Started, timeout: Some(timeout) };
-    let WaitEnd { deployments: started, failure, .. } = if limit.is_some() {
+    let WaitEnd { deployments: started, failure, warnings, .. } = if limit.is_some() {
         wait.observe(groups.active, JobOutput::none(), None).await?
     } else {
         observe_queued(&wait, groups.active).await?
     };
-    let states = started.iter().chain(&groups.stopped).chain(&groups.finished).cloned().collect();
+    let deployments = started.iter().chain(&groups.stopped).chain(&groups.finished).cloned().collect();
+    let end = WaitEnd { deployments, warnings, ..WaitEnd::default() };
     match failure {
         None => {}
         Some(CliError::WaitFailed { message, details, exit: Exit::TimedOut, .. }) if limit.is_none() => {
             let lines = [vec![format!("{message}; ring keeps trying")], details].concat();
-            return Ok((states, Ok(Reply::default().warn([lines.join("\n  ")]))));
+            return Ok((end, Ok(Reply::default().warn([lines.join("\n  ")]))));
         }
-        Some(error) => return Ok((states, Err(error))),
+        Some(error) => return Ok((end, Err(error))),
     }
     let warning_lines = start_warnings(client, &started).await;
     if !groups.stopped.is_empty() {
         for text in &warning_lines {
             print_warning(text);
         }
-        return Ok((states, Err(unchanged::not_restarted_error(&groups.stopped))));
+        return Ok((end, Err(unchanged::not_restarted_error(&groups.stopped))));
     }
-    Ok((states, Ok(Reply::default().warn(warning_lines))))
+    Ok((end, Ok(Reply::default().warn(warning_lines))))
 }
 
 /// Repeats a wait while a job is queued. Otherwise, a loop that polls for `running` would take the job for finished.

@@ -69,8 +69,11 @@ pub(super) fn print_result(format: Option<Format>, details: &ApplyDetails, end: 
     let (reply, ended) = (&details.reply, &end.deployments);
     // A job that runs again has a new id.
     let state = |applied: &Applied| ended.iter().find(|one| one.namespace == applied.namespace && one.name == applied.name);
-    let deployments: Vec<_> =
-        reply.deployments.iter().map(|applied| AppliedDeployment { applied, deployment: state(applied) }).collect();
+    let mut all = reply.deployments.clone();
+    for (name, warning) in &end.warnings {
+        all.iter_mut().filter(|applied| full_name(applied) == *name).for_each(|applied| applied.warnings.push(warning.clone()));
+    }
+    let deployments: Vec<_> = all.iter().map(|applied| AppliedDeployment { applied, deployment: state(applied) }).collect();
     let text = if format == Format::Name {
         ListView(deployments).render(format, stdout_info())?
     } else {

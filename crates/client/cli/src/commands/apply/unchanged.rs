@@ -1,8 +1,10 @@
 //! Unchanged deployments that do not run: finished jobs, and workers that ring does not restart.
 
+use std::collections::BTreeSet;
+
 use ring_api::client::Client;
 use ring_api::model::{Applied, ApplyOutcome, Deployment};
-use ring_types::{DeploymentStatus, Kind};
+use ring_types::{DeploymentId, DeploymentStatus, Kind};
 
 use super::result::full_name;
 use crate::commands::explain::{exit_summary, summary};
@@ -24,6 +26,8 @@ pub(super) struct DeploymentGroups {
     pub(super) failed_jobs: Vec<WaitTarget>,
     /// Unchanged workers that ring does not restart.
     pub(super) stopped: Vec<Deployment>,
+    /// Unchanged deployments that wait for their first instance, and so have no image yet.
+    pub(super) unstarted: BTreeSet<DeploymentId>,
 }
 
 /// Groups the deployments, and prints which unchanged jobs did not run.
@@ -36,6 +40,10 @@ pub(super) async fn group(client: &Client, applied: &[Applied]) -> Result<Deploy
             continue;
         }
         let deployment = client.deployment(one.id).await?;
+        if deployment.status == DeploymentStatus::Pending && deployment.instances.is_empty() && deployment.image_digest.is_none()
+        {
+            groups.unstarted.insert(one.id);
+        }
         match (deployment.kind, deployment.status) {
             (Kind::Job, DeploymentStatus::Completed) => groups.finished.push(deployment),
             (Kind::Job, DeploymentStatus::Failed) => {

@@ -1,5 +1,6 @@
 //! The deployments, the goal and the time limit of a wait.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ring_api::client::Client;
@@ -45,6 +46,8 @@ pub(crate) struct WaitEnd {
     pub(crate) failure: Option<CliError>,
     /// For an attached job.
     pub(crate) has_all_output: bool,
+    /// The warnings of the cluster that the wait has printed, each with the full name of its deployment.
+    pub(crate) warnings: BTreeSet<(String, String)>,
 }
 
 impl WaitEnd {

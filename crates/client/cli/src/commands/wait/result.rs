@@ -39,6 +39,8 @@ pub(crate) struct WaitResult {
     /// Jobs whose output is already printed.
     pub(crate) followed: BTreeSet<DeploymentId>,
     pub(crate) has_all_output: bool,
+    /// See [`super::WaitEnd::warnings`].
+    pub(crate) warnings: BTreeSet<(String, String)>,
 }
 
 impl WaitResult {

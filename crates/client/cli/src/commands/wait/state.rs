@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::mem::take;
 
-use ring_api::model::{Canary, Cause, Deployment, Phase, Verdict};
+use ring_api::model::{Canary, Cause, Deployment, ListedDeployment, Phase, Verdict};
 use ring_types::{DeploymentId, DeploymentStatus};
 use tokio::time::Instant;
 
@@ -108,6 +108,15 @@ impl WaitState {
         } else {
             for line in self.canaries.lines(&self.last, now) {
                 print_note(&line);
+            }
+        }
+    }
+
+    pub(crate) fn print_warnings(&mut self, found: &[ListedDeployment]) {
+        for one in found {
+            let name = one.deployment.full_name();
+            for warning in one.warnings.iter().filter(|warning| self.ended.warnings.insert((name.clone(), (*warning).clone()))) {
+                self.display.suspend(|| print_warning(&format!("{name}: {warning}")));
             }
         }
     }

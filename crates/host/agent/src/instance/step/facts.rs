@@ -232,7 +232,8 @@ impl InstanceFacts<'_> {
         let report = InstanceReport::new(self.instance, InstanceState::Preparing);
         // While the digest is open, the instance may be created again with other volumes.
         let volumes = self.run_state.volumes.clone().filter(|_| prepared).unwrap_or_default();
-        Step::Report(Box::new(InstanceReport { image_digest: digest.cloned(), prepared, volumes, ..report }))
+        let local_image = digest.is_some() && self.run_state.prepared.as_ref().is_some_and(|image| !image.from_registry);
+        Step::Report(Box::new(InstanceReport { image_digest: digest.cloned(), local_image, prepared, volumes, ..report }))
     }
 
     /// Delays the first report of a started process, because a process that exits immediately never counts as running. None after

@@ -1,0 +1,26 @@
+//! Gives a deployment the build of the job that it has waited for, or records that it has another one.
+
+use ring_types::{DeploymentId, Feature, NodeId};
+
+use super::{EventSubject, Tx};
+use crate::{Deployment, EventKind, EventLevel};
+
+impl Tx<'_> {
+    /// Runs before the first instance. An earlier copy of the digest would outlive a failed job that is repeated with a new build.
+    pub(super) fn follow_job_image(&mut self, deployment: &Deployment, node: NodeId) {
+        let job = self.state.job_to_follow(deployment, node);
+        let Some((name, digest)) = job.and_then(|job| Some((job.spec.name.clone(), job.image_digest.clone()?))) else { return };
+        self.pin_digest(deployment.id, &digest);
+        self.record_member_digest(deployment.id);
+        let message = format!("uses the build of its dependency '{name}': {digest}");
+        self.event(deployment.id, EventLevel::Info, EventKind::JobImage, EventSubject::NONE, message);
+        self.record_build_warnings(deployment.id);
+    }
+
+    pub(super) fn record_build_warnings(&mut self, id: DeploymentId) {
+        let deployment = self.state.deployment(id).filter(|_| self.state.has(Feature::JobImages));
+        for message in deployment.map(|deployment| self.state.build_warnings(deployment)).unwrap_or_default() {
+            self.event(id, EventLevel::Warning, EventKind::JobImage, EventSubject::NONE, message);
+        }
+    }
+}
