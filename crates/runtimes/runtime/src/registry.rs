@@ -115,9 +115,13 @@ pub fn explain_missing_image(workload: &Workload, error: RuntimeError) -> Runtim
         return error;
     }
     let build = if workload.pinned_id().is_some() { " in the build that this version uses" } else { "" };
+    let verb = if workload.spec.kind == ring_types::Kind::Job { "rerun" } else { "restart" };
+    let resolve =
+        format!("`ring deployment {verb} {}/{}` takes the current build; ", workload.spec.namespace, workload.spec.name);
+    let resolve = if expects_registry { resolve.as_str() } else { "" };
     let message = format!(
-        "node '{}' does not have image '{image}'{build}; if you have built it, use `build`, or `ring image push {image} -n {}` and \
-         the name that it prints; {}",
+        "node '{}' does not have image '{image}'{build}; {resolve}if you have built it, use `build`, or \
+         `ring image push {image} -n {}` and the name that it prints; {}",
         workload.data.node, workload.spec.namespace, error.message
     );
     RuntimeError::new(error.kind, message)
