@@ -163,3 +163,41 @@ fn a_later_run_of_the_job_and_a_rollback_give_no_warning() {
     assert_eq!(start(&mut world, 5, node_id(1), "sha256:b", false), "sha256:a");
     assert_eq!(warnings(&world, 5), [""; 0]);
 }
+
+#[test]
+fn a_warning_stays_until_the_job_has_run_the_build_of_the_worker() {
+    let mut world = applied(ring_state::SUPPORTED_VERSION, vec![migration()]);
+    run_job(&mut world, JOB, "sha256:a", 0);
+    world.apply(WEB, web());
+    start(&mut world, WEB, node_id(1), "sha256:b", false);
+    for (id, digest, warned) in [(3, "sha256:a", 1), (4, "sha256:c", 1), (5, "sha256:b", 0)] {
+        world.apply(id, Specification { command: vec![id.to_string()], ..migration() });
+        run_job(&mut world, id, digest, 0);
+        assert_eq!(warnings(&world, WEB).len(), warned, "{digest}");
+    }
+}
+
+#[test]
+fn the_next_step_fits_the_reason_for_the_other_build() {
+    let digest = |digit: &str| format!("sha256:{}", digit.repeat(64));
+    let cases = [
+        ("app:t", true, PullPolicy::Always, false, Some("with the same image")),
+        ("app", true, PullPolicy::Always, false, None),
+        ("app", false, PullPolicy::IfNotPresent, false, Some("the pull policy Always")),
+        ("app", false, PullPolicy::Always, true, Some("ring image push")),
+    ];
+    for (image, names_digest, policy, is_local, step) in cases {
+        let with_image = |mut spec: Specification, digit| {
+            spec.image = if names_digest { format!("{image}@{}", digest(digit)) } else { image.to_owned() };
+            spec.config.image_pull_policy = policy;
+            spec
+        };
+        let mut world = applied(ring_state::SUPPORTED_VERSION, vec![with_image(migration(), "a")]);
+        run_job(&mut world, JOB, &digest("a"), 0);
+        world.apply(WEB, with_image(web(), "b"));
+        start(&mut world, WEB, node_id(2), &digest("b"), is_local);
+        let found = warnings(&world, WEB);
+        assert_eq!(found.len(), usize::from(step.is_some()), "{image}: {found:?}");
+        assert!(found.iter().zip(step).all(|(warning, step)| warning.contains(step)), "{found:?}");
+    }
+}

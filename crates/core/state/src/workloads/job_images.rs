@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use ring_types::image::without_tag;
-use ring_types::{Feature, Kind, Name, NodeId};
+use ring_types::{Feature, Kind, Name, NodeId, PullPolicy, ReleaseStatus};
 
 use crate::{Deployment, Instance, State};
 
@@ -14,7 +14,7 @@ const SHORT_DIGEST: usize = 19;
 impl State {
     /// The job whose digest the first instance of a deployment takes on this node.
     pub(crate) fn job_to_follow<'s>(&'s self, deployment: &'s Deployment, node: NodeId) -> Option<&'s Deployment> {
-        if deployment.released || deployment.image_digest.is_some() || !self.has(Feature::JobImages) {
+        if deployment.released || deployment.image_digest.is_some() || names_digest(deployment) || !self.has(Feature::JobImages) {
             return None;
         }
         // Other nodes can have their own build of an image that no registry has.
@@ -23,35 +23,69 @@ impl State {
         // An older job, or one that accepts the image of its host, can have a build from before the last push of the user.
         let is_current = |job: &&Deployment| {
             job.created_at >= deployment.created_at
+                && !names_digest(job)
+                && tag_of(job) == tag_of(deployment)
                 && job.spec.config.image_pull_policy == deployment.spec.config.image_pull_policy
         };
         // A job that was repeated or changed has the build that corrects the others.
-        let jobs = self.jobs_with_tag_of(deployment).into_iter().filter(is_current);
+        let jobs = self.jobs_with_image_of(deployment).into_iter().filter(is_current);
         let newest = jobs.max_by_key(|job| (job.created_at, self.instances_of(job.id).map(|one| one.created_at).min()))?;
         self.instances_of(newest.id).any(|instance| is_available(instance)).then_some(newest)
     }
 
-    /// A warning for each job whose last run before the instances of this deployment had another build.
+    /// A warning for each job whose last run had another build than this deployment.
     pub fn build_warnings(&self, deployment: &Deployment) -> Vec<String> {
         let Some(own) = deployment.image_digest.as_deref().filter(|_| !deployment.deleting) else { return Vec::new() };
-        let had =
-            |one: &Deployment, digest: &str| one.previous.as_ref().is_some_and(|old| old.image_digest.as_deref() == Some(digest));
+        let (tag, short) =
+            (without_digest(&deployment.spec.image), |digest: &str| digest.chars().take(SHORT_DIGEST).collect::<String>());
         let warning = |job: &Deployment| {
-            let other = job.image_digest.as_deref().filter(|other| *other != own)?;
-            // A version must suit the data of the next one, both while it still serves and after a rollback.
-            let is_earlier = self.instances_of(deployment.id).any(|instance| instance.created_at < job.created_at);
-            let is_rollback = had(job, own) && had(deployment, other);
-            (!is_earlier && !is_rollback).then(|| other_build(deployment, job, own, other))
+            let other = job.image_digest.as_deref().filter(|other| *other != own && !self.is_version_before(deployment, job))?;
+            let (name, other, own, step) = (&job.spec.name, short(other), short(own), self.next_step(deployment, job));
+            Some(format!("its dependency '{name}' last ran with another build of {tag} ({other} instead of {own}); {step}"))
         };
-        self.jobs_with_tag_of(deployment).into_iter().filter_map(warning).collect()
+        self.jobs_with_image_of(deployment).into_iter().filter_map(warning).collect()
+    }
+
+    /// Whether the job belongs to a later version. A version must suit the data of the next one, both while it still serves and
+    /// after a rollback.
+    fn is_version_before(&self, deployment: &Deployment, job: &Deployment) -> bool {
+        let releases = job.membership.release.iter().flat_map(|name| self.releases_named(&job.spec.namespace, name));
+        let mut runs = releases.filter(|one| one.status == ReleaseStatus::Succeeded).filter_map(|one| one.member(&job.spec.name));
+        if runs.any(|run| run.image_digest == deployment.image_digest) {
+            return true;
+        }
+        if !self.instances_of(deployment.id).any(|instance| instance.created_at < job.created_at) {
+            return had_build_of(job, deployment) && had_build_of(deployment, job);
+        }
+        let has_succeeded = self.instances_of(job.id).any(|instance| instance.exit.as_ref().is_some_and(|exit| exit.success()));
+        had_build_of(job, deployment) || !has_succeeded || deployment.is_finished_job() || self.child_of(deployment).is_some()
+    }
+
+    /// A repetition helps only if it asks a registry.
+    fn next_step(&self, deployment: &Deployment, job: &Deployment) -> String {
+        let both = [job, deployment];
+        if both.into_iter().any(names_digest) || tag_of(job) != tag_of(deployment) {
+            return "apply both together with the same image; with --images-from, correct the source first".to_owned();
+        }
+        if both.iter().any(|one| one.spec.config.image_pull_policy != PullPolicy::Always) {
+            return "a node can keep an older build, so apply both with the pull policy Always, or with a new tag".to_owned();
+        }
+        if both.iter().any(|one| self.instances_of(one.id).any(|instance| instance.local_image)) {
+            return "each node has its own build, so store one with `ring image push` and apply both with it".to_owned();
+        }
+        let repeat = |one: &Deployment| {
+            let verb = if one.spec.kind == Kind::Job { "rerun" } else { "restart" };
+            format!("ring deployment {verb} {}/{} --wait", one.spec.namespace, one.spec.name)
+        };
+        // The next run of a schedule resolves the tag anyway.
+        let commands: Vec<_> = both.into_iter().filter(|one| one.run.is_none()).map(repeat).collect();
+        format!("to give both the current one, run: {}", commands.join(" && "))
     }
 
     /// Includes indirect dependencies. Omits jobs that have not resolved the tag.
-    fn jobs_with_tag_of<'s>(&'s self, deployment: &'s Deployment) -> Vec<&'s Deployment> {
+    fn jobs_with_image_of<'s>(&'s self, deployment: &'s Deployment) -> Vec<&'s Deployment> {
         let spec = &deployment.spec;
-        if spec.depends_on.is_empty() || spec.image.is_empty() || spec.image.contains('@') {
-            return Vec::new();
-        }
+        let Some(tag) = tag_of(deployment).filter(|_| !spec.depends_on.is_empty()) else { return Vec::new() };
         let (mut open, mut seen, mut jobs) = (VecDeque::from([deployment]), BTreeSet::from([deployment.id]), Vec::new());
         while let Some(next) = open.pop_front() {
             let names = next.spec.depends_on.iter().map(|one| &one.deployment);
@@ -60,8 +94,10 @@ impl State {
             for dependency in found.filter(|dependency| seen.insert(dependency.id)) {
                 open.push_back(dependency);
                 let ends = dependency.spec.kind == Kind::Job || dependency.is_finished_worker();
-                let has_tag = dependency.spec.runtime == spec.runtime && tagged(&dependency.spec.image) == tagged(&spec.image);
-                if ends && has_tag && dependency.image_digest.is_some() {
+                // `build` stores one image under the name of each service, so only the earlier digest shows the relation.
+                let shared_build = spec.stored_image().is_some() && had_build_of(deployment, dependency);
+                let is_related = dependency.spec.runtime == spec.runtime && (tag_of(dependency) == Some(tag) || shared_build);
+                if ends && is_related && dependency.image_digest.is_some() {
                     jobs.push(&**dependency);
                 }
             }
@@ -70,27 +106,25 @@ impl State {
     }
 }
 
-/// The name and the tag of an image, without the parts that engines add by default.
-fn tagged(image: &str) -> (&str, &str) {
+fn had_build_of(one: &Deployment, other: &Deployment) -> bool {
+    one.previous.as_ref().is_some_and(|old| old.image_digest == other.image_digest)
+}
+
+fn names_digest(deployment: &Deployment) -> bool {
+    deployment.spec.image.contains('@')
+}
+
+fn without_digest(image: &str) -> &str {
+    image.split_once('@').map_or(image, |(tagged, _)| tagged)
+}
+
+/// The name and the tag of an image, without the parts that engines add by default. None if a user has chosen it only by its digest.
+fn tag_of(deployment: &Deployment) -> Option<(&str, &str)> {
+    let image = without_digest(&deployment.spec.image);
     let image = image.strip_prefix("docker.io/").unwrap_or(image);
     let image = image.strip_prefix("library/").unwrap_or(image);
     let name = without_tag(image);
-    (name, image[name.len()..].strip_prefix(':').unwrap_or("latest"))
-}
-
-fn other_build(deployment: &Deployment, job: &Deployment, own: &str, other: &str) -> String {
-    let short = |digest: &str| digest.chars().take(SHORT_DIGEST).collect::<String>();
-    let repeat = |one: &Deployment| {
-        let verb = if one.spec.kind == Kind::Job { "rerun" } else { "restart" };
-        format!("ring deployment {verb} {}/{} --wait", one.spec.namespace, one.spec.name)
-    };
-    format!(
-        "its dependency '{}' last ran with another build of {} ({} instead of {}); to give both the current one, run: {} && {}",
-        job.spec.name,
-        deployment.spec.image,
-        short(other),
-        short(own),
-        repeat(job),
-        repeat(deployment),
-    )
+    // An apply adds the digest to each stored image.
+    let default = (!names_digest(deployment) || deployment.spec.stored_image().is_some()).then_some("latest");
+    Some((name, image[name.len()..].strip_prefix(':').or(default)?)).filter(|_| !name.is_empty())
 }

@@ -1,8 +1,8 @@
 //! Tests of the tags and the retention of stored images.
 
-use ring_state::{Action, Command, ImageCommand, PushImage, ReplaceDeployment, Reply, limits};
+use ring_state::{Action, Command, EventKind, ImageCommand, PushImage, ReplaceDeployment, Reply, limits};
 use ring_types::image::{Blob, ImageContents};
-use ring_types::{RuntimeKind, Specification, Upload, UploadChanges, VolumeKind};
+use ring_types::{DependencySpec, Prerequisite, RuntimeKind, Specification, Upload, UploadChanges, VolumeKind};
 
 use super::mounting;
 use crate::common::{self, World, deployment_id, name};
@@ -12,8 +12,12 @@ fn digest(number: u32) -> String {
 }
 
 fn push(world: &mut World, tag: &str, number: u32) {
+    push_as(world, "web", tag, number);
+}
+
+fn push_as(world: &mut World, image: &str, tag: &str, number: u32) {
     let contents = ImageContents { digest: digest(number), config: Blob { digest: digest(number), size: 2 }, layers: Vec::new() };
-    let push = PushImage { namespace: name("ns"), name: "web".into(), tag: Some(tag.into()), platform: String::new(), contents };
+    let push = PushImage { namespace: name("ns"), name: image.into(), tag: Some(tag.into()), platform: String::new(), contents };
     assert_eq!(world.run(Command::Image(ImageCommand::Push(Box::new(push)))), Reply::Done);
 }
 
@@ -45,6 +49,39 @@ fn a_version_keeps_its_image_and_rollbacks_return_to_it() {
         world.run(command);
         world.run(Command::DeleteDeployments { ids: vec![deployment_id(n)] });
         assert_eq!(image(&world, n + 1), digest(expected));
+    }
+}
+
+#[test]
+fn a_worker_with_a_later_push_than_its_job_gets_a_warning() {
+    for (tag, name) in [("latest", "ring.internal/web"), ("1", "ring.internal/web:1")] {
+        let mut world = World::new();
+        let image = |number| format!("{name}@{}", digest(number));
+        push(&mut world, tag, 1);
+        world.apply(1, Specification { runtime: RuntimeKind::Docker, image: image(1), ..common::job("migrate") });
+        push(&mut world, tag, 2);
+        let depends_on = vec![DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed }];
+        let (worker, _) = world.apply(2, Specification { image: image(2), depends_on, ..running("w", tag) });
+        let warnings: Vec<_> = world.state.events(worker).filter(|event| event.kind == EventKind::JobImage).collect();
+        assert!(matches!(warnings[..], [only] if only.message.contains("with the same image")), "{warnings:?}");
+    }
+}
+
+#[test]
+fn a_worker_that_leaves_the_build_of_its_job_gets_a_warning_unless_a_release_has_run_it() {
+    let mut world = World::new();
+    let image = |name: &str, number| format!("ring.internal/{name}@{}", digest(number));
+    for (service, number) in [("migrate", 1), ("migrate", 2), ("web", 1), ("web", 2), ("web", 3)] {
+        push_as(&mut world, service, "latest", number);
+    }
+    let job = |number| Specification { runtime: RuntimeKind::Docker, image: image("migrate", number), ..common::job("migrate") };
+    let depends_on = vec![DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed }];
+    let worker = |number| Specification { image: image("web", number), depends_on: depends_on.clone(), ..running("w", "") };
+    for (number, warned) in [(1, 0), (3, 1)] {
+        world.succeeded(&[job(1), worker(1)]);
+        world.succeeded(&[job(2), worker(2)]);
+        world.apply(u128::from(number), worker(number));
+        assert_eq!(world.state.build_warnings(&world.current("w")).len(), warned, "build {number}");
     }
 }
 
