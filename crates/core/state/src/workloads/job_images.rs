@@ -65,7 +65,8 @@ impl State {
     fn next_step(&self, deployment: &Deployment, job: &Deployment) -> String {
         let both = [job, deployment];
         if both.into_iter().any(names_digest) || tag_of(job) != tag_of(deployment) {
-            return "apply both together with the same image; with --images-from, correct the source first".to_owned();
+            return "if they need the same one, apply both together with the same image; with --images-from, first in the source"
+                .to_owned();
         }
         if both.iter().any(|one| one.spec.config.image_pull_policy != PullPolicy::Always) {
             return "a node can keep an older build, so apply both with the pull policy Always, or with a new tag".to_owned();
@@ -94,15 +95,22 @@ impl State {
             for dependency in found.filter(|dependency| seen.insert(dependency.id)) {
                 open.push_back(dependency);
                 let ends = dependency.spec.kind == Kind::Job || dependency.is_finished_worker();
-                // `build` stores one image under the name of each service, so only the earlier digest shows the relation.
-                let shared_build = spec.stored_image().is_some() && had_build_of(deployment, dependency);
-                let is_related = dependency.spec.runtime == spec.runtime && (tag_of(dependency) == Some(tag) || shared_build);
-                if ends && is_related && dependency.image_digest.is_some() {
+                let is_related = || tag_of(dependency) == Some(tag) || self.share_builds(deployment, dependency);
+                if ends && dependency.image_digest.is_some() && dependency.spec.runtime == spec.runtime && is_related() {
                     jobs.push(&**dependency);
                 }
             }
         }
         jobs
+    }
+
+    /// `build` stores one image under the name of each service, so only a digest that both names have shows the relation. One apply
+    /// that has given them different builds shows the opposite.
+    fn share_builds(&self, deployment: &Deployment, job: &Deployment) -> bool {
+        let Some((own, other)) = deployment.spec.stored_image().zip(job.spec.stored_image()) else { return false };
+        let digests = |name| self.images_named(&job.spec.namespace, name).map(|image| &image.contents.digest);
+        let others: BTreeSet<_> = digests(&other.name).collect();
+        own.name != other.name && deployment.created_at != job.created_at && digests(&own.name).any(|one| others.contains(one))
     }
 }
 

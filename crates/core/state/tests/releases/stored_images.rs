@@ -67,22 +67,49 @@ fn a_worker_with_a_later_push_than_its_job_gets_a_warning() {
     }
 }
 
-#[test]
-fn a_worker_that_leaves_the_build_of_its_job_gets_a_warning_unless_a_release_has_run_it() {
-    let mut world = World::new();
-    let image = |name: &str, number| format!("ring.internal/{name}@{}", digest(number));
-    for (service, number) in [("migrate", 1), ("migrate", 2), ("web", 1), ("web", 2), ("web", 3)] {
-        push_as(&mut world, service, "latest", number);
-    }
-    let job = |number| Specification { runtime: RuntimeKind::Docker, image: image("migrate", number), ..common::job("migrate") };
+/// A job and its worker with this build, each under its own name as `build` stores it.
+fn built(world: &mut World, number: u32) -> [Specification; 2] {
     let depends_on = vec![DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed }];
-    let worker = |number| Specification { image: image("web", number), depends_on: depends_on.clone(), ..running("w", "") };
-    for (number, warned) in [(1, 0), (3, 1)] {
-        world.succeeded(&[job(1), worker(1)]);
-        world.succeeded(&[job(2), worker(2)]);
-        world.apply(u128::from(number), worker(number));
-        assert_eq!(world.state.build_warnings(&world.current("w")).len(), warned, "build {number}");
+    [common::job("migrate"), Specification { depends_on, ..common::worker("w", 1) }].map(|spec| {
+        push_as(world, spec.name.as_str(), "latest", number);
+        Specification { runtime: RuntimeKind::Docker, image: format!("ring.internal/{}@{}", spec.name, digest(number)), ..spec }
+    })
+}
+
+fn warnings(world: &World) -> usize {
+    world.state.build_warnings(&world.current("w")).len()
+}
+
+#[test]
+fn each_build_of_a_worker_that_its_job_has_not_run_gets_a_warning() {
+    let mut world = World::new();
+    for number in 1..=2 {
+        let both = built(&mut world, number);
+        world.succeeded(&both);
     }
+    for (number, warned) in [(3, 1), (4, 1), (1, 0), (2, 0)] {
+        let [_, worker] = built(&mut world, number);
+        world.apply(u128::from(number), worker);
+        assert_eq!(warnings(&world), warned, "build {number}");
+    }
+}
+
+#[test]
+fn a_waiting_worker_gets_a_warning_when_only_its_job_is_corrected() {
+    let mut world = World::new();
+    let both = built(&mut world, 1);
+    world.release(&both);
+    let [job, _] = built(&mut world, 2);
+    world.apply(1, job);
+    assert_eq!(warnings(&world), 1);
+}
+
+#[test]
+fn different_builds_in_one_apply_are_intended() {
+    let mut world = World::new();
+    let ([job, _], [_, worker]) = (built(&mut world, 1), built(&mut world, 2));
+    world.release(&[job, worker]);
+    assert_eq!(warnings(&world), 0);
 }
 
 #[test]
