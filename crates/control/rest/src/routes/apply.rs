@@ -139,11 +139,13 @@ async fn apply_deployments(
     details.secrets = secrets::results(&view.state, &values);
     details.reruns = rerun.then(|| repeated_jobs(&manifest, outcomes, &view.state));
     let mounts = |entry: &ParsedDeployment| !entry.spec.volumes.is_empty() || has_anonymous_volumes(&view.state, &entry.spec);
+    let unblocks = |entry: &ParsedDeployment| !view.state.waiting_dependents(&entry.spec.namespace, &entry.spec.name).is_empty();
     // Most requests need nothing from the new state, and do not wait until this control node has it.
-    if released.is_some() || !manifest.configs.is_empty() || manifest.deployments.iter().any(mounts) {
+    if released.is_some() || !manifest.configs.is_empty() || manifest.deployments.iter().any(|one| mounts(one) || unblocks(one)) {
         let (applied, after) = (&mut details.reply, app.wait_applied(&done).await?);
         applied.outdated = outdated::outdated(&manifest, &after);
         add_data_warnings(&mut applied.deployments, &manifest, (&view.state, &after));
+        dependencies::add_build_warnings(&mut applied.deployments, &after);
         config_restarts::restart(&app, &request, (&manifest, &after), &mut applied.deployments).await?;
         details.release = released
             .map(|(target, outcome)| applied_release((&view.state, &after), (&target.namespace, &target.name), outcome))

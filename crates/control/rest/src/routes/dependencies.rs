@@ -1,6 +1,9 @@
 //! Checks the dependencies of a manifest together with the existing deployments.
 
+use std::collections::BTreeSet;
+
 use ring_api::manifest::{ParsedDeployment, ParsedManifest};
+use ring_api::model::Applied;
 use ring_state::{State, dependency_cycle};
 use ring_types::{DependencySpec, Kind, Name, Prerequisite, RestartOn, Rule, Specification, Violation};
 
@@ -16,6 +19,19 @@ pub(super) fn violations(manifest: &ParsedManifest, state: &State) -> Vec<Violat
         found.push(Violation::new(path, "deployment.depends_on", Rule::Cycle, message));
     }
     found
+}
+
+/// A corrected job also starts its waiting dependents outside the manifest. No wait of this apply would show their warnings.
+pub(super) fn add_build_warnings(applied: &mut [Applied], state: &State) {
+    let mut known: BTreeSet<_> = applied.iter().map(|one| one.id).collect();
+    for one in applied {
+        let Some(spec) = state.deployment(one.id).map(|found| &found.spec) else { continue };
+        for dependent in state.waiting_dependents(&spec.namespace, &spec.name).into_iter().filter(|found| known.insert(found.id))
+        {
+            let (name, warnings) = (&dependent.spec.name, state.build_warnings(dependent));
+            one.warnings.extend(warnings.iter().map(|warning| format!("'{name}' starts next, but {warning}")));
+        }
+    }
 }
 
 /// Dependencies on the completion of a worker that restarts after each exit.

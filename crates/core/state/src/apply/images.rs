@@ -100,12 +100,9 @@ impl Tx<'_> {
         // Each run of a schedule resolves the tag itself.
         let open = self.changed.iter().filter_map(deployment).filter(|d| d.image_digest.is_none() && d.schedule.is_none());
         let resolved: Vec<_> = open.filter_map(|d| Some((d.id, self.state.image_of(d)?.clone()))).collect();
-        for (id, image) in &resolved {
-            self.pin_digest(*id, &image.contents.digest);
-            self.record_member_digest(*id);
-        }
-        for (id, _) in resolved {
-            self.record_build_warnings(id);
+        for (id, image) in resolved {
+            self.pin_digest(id, &image.contents.digest);
+            self.record_member_digest(id);
         }
     }
 }

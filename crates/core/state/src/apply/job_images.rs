@@ -8,12 +8,16 @@ use crate::{Deployment, EventKind, EventLevel};
 impl Tx<'_> {
     /// Runs before the first instance. An earlier copy of the digest would outlive a failed job that is repeated with a new build.
     pub(super) fn follow_job_image(&mut self, deployment: &Deployment, node: NodeId) {
+        if deployment.released {
+            return;
+        }
         let job = self.state.job_to_follow(deployment, node);
-        let Some((name, digest)) = job.and_then(|job| Some((job.spec.name.clone(), job.image_digest.clone()?))) else { return };
-        self.pin_digest(deployment.id, &digest);
-        self.record_member_digest(deployment.id);
-        let message = format!("uses the build of its dependency '{name}': {digest}");
-        self.event(deployment.id, EventLevel::Info, EventKind::JobImage, EventSubject::NONE, message);
+        if let Some((name, digest)) = job.and_then(|job| Some((job.spec.name.clone(), job.image_digest.clone()?))) {
+            self.pin_digest(deployment.id, &digest);
+            self.record_member_digest(deployment.id);
+            let message = format!("uses the build of its dependency '{name}': {digest}");
+            self.event(deployment.id, EventLevel::Info, EventKind::JobImage, EventSubject::NONE, message);
+        }
         self.record_build_warnings(deployment.id);
     }
 

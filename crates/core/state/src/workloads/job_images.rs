@@ -14,7 +14,7 @@ const SHORT_DIGEST: usize = 19;
 impl State {
     /// The job whose digest the first instance of a deployment takes on this node.
     pub(crate) fn job_to_follow<'s>(&'s self, deployment: &'s Deployment, node: NodeId) -> Option<&'s Deployment> {
-        if deployment.released || deployment.image_digest.is_some() || names_digest(deployment) || !self.has(Feature::JobImages) {
+        if deployment.image_digest.is_some() || names_digest(deployment) || !self.has(Feature::JobImages) {
             return None;
         }
         // Other nodes can have their own build of an image that no registry has.
@@ -44,6 +44,19 @@ impl State {
             Some(format!("its dependency '{name}' last ran with another build of {tag} ({other} instead of {own}); {step}"))
         };
         self.jobs_with_image_of(deployment).into_iter().filter_map(warning).collect()
+    }
+
+    /// The deployments that start when this name is done, also through other waiting ones.
+    pub fn waiting_dependents(&self, namespace: &Name, name: &Name) -> Vec<&Deployment> {
+        let (mut open, mut seen, mut waiting) = (vec![name], BTreeSet::new(), Vec::new());
+        while let Some(next) = open.pop() {
+            let dependents = self.dependents_of(namespace, next).filter_map(|id| self.deployment(id));
+            for dependent in dependents.filter(|one| !one.released && !one.deleting && seen.insert(one.id)) {
+                open.push(&dependent.spec.name);
+                waiting.push(&**dependent);
+            }
+        }
+        waiting
     }
 
     /// Whether the job belongs to a later version. A version must suit the data of the next one, both while it still serves and

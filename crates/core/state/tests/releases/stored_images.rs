@@ -1,6 +1,6 @@
 //! Tests of the tags and the retention of stored images.
 
-use ring_state::{Action, Command, EventKind, ImageCommand, PushImage, ReplaceDeployment, Reply, limits};
+use ring_state::{Action, Command, ImageCommand, PushImage, ReplaceDeployment, Reply, limits};
 use ring_types::image::{Blob, ImageContents};
 use ring_types::{DependencySpec, Prerequisite, RuntimeKind, Specification, Upload, UploadChanges, VolumeKind};
 
@@ -61,9 +61,9 @@ fn a_worker_with_a_later_push_than_its_job_gets_a_warning() {
         world.apply(1, Specification { runtime: RuntimeKind::Docker, image: image(1), ..common::job("migrate") });
         push(&mut world, tag, 2);
         let depends_on = vec![DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed }];
-        let (worker, _) = world.apply(2, Specification { image: image(2), depends_on, ..running("w", tag) });
-        let warnings: Vec<_> = world.state.events(worker).filter(|event| event.kind == EventKind::JobImage).collect();
-        assert!(matches!(warnings[..], [only] if only.message.contains("with the same image")), "{warnings:?}");
+        world.apply(2, Specification { image: image(2), depends_on, ..running("w", tag) });
+        let warnings = world.state.build_warnings(&world.current("w"));
+        assert!(matches!(&warnings[..], [only] if only.contains("with the same image")), "{warnings:?}");
     }
 }
 
@@ -102,6 +102,8 @@ fn a_waiting_worker_gets_a_warning_when_only_its_job_is_corrected() {
     let [job, _] = built(&mut world, 2);
     world.apply(1, job);
     assert_eq!(warnings(&world), 1);
+    let waiting = world.state.waiting_dependents(&name("ns"), &name("migrate"));
+    assert!(matches!(waiting[..], [only] if only.id == world.current("w").id));
 }
 
 #[test]
