@@ -32,7 +32,7 @@ pub(super) fn note(
 }
 
 /// A name without tag and digest has the tag `latest`. A path is the disk of a micro-VM, and `sha256:` starts the id of an image.
-pub(super) fn has_tag(image: &str) -> bool {
+pub(crate) fn has_tag(image: &str) -> bool {
     !(image.contains('@') || image.starts_with('/') || image.starts_with("sha256:"))
 }
 

@@ -2,7 +2,7 @@
 
 pub(crate) mod compose;
 pub(crate) mod files;
-mod image_tags;
+pub(super) mod image_tags;
 mod image_volumes;
 pub(crate) mod input;
 pub(crate) mod load;

@@ -10,10 +10,11 @@ use serde_json::{Map, Value};
 
 use super::indexes::check_parallel;
 use super::lookup::DeploymentArg;
+use crate::commands::apply::image_tags::has_tag;
 use crate::commands::scheduled::start_hint;
 use crate::commands::wait::{WaitTarget, wait_for_jobs};
 use crate::error::CliError;
-use crate::output::{Reply, print_data};
+use crate::output::{Reply, print_data, print_warning};
 use crate::resolve::Named;
 use crate::time::parse_duration;
 
@@ -44,7 +45,9 @@ pub(crate) async fn run(client: &Client, args: Rerun) -> Result<Reply, CliError>
     }
     let reply = if args.failed {
         check_parallel(&job, "omit --failed")?;
-        client.rerun_failed(job.id).await?
+        let reply = client.rerun_failed(job.id).await?;
+        mixed_builds(&job).inspect(|warning| print_warning(warning));
+        reply
     } else {
         rerun_job(client, &job).await?
     };
@@ -56,6 +59,17 @@ pub(crate) async fn run(client: &Client, args: Rerun) -> Result<Reply, CliError>
         return Ok(Reply::default());
     }
     wait_for_jobs(client, watched, args.logs, args.timeout).await
+}
+
+/// Only a node resolves the tag, so the client cannot know whether it has moved.
+fn mixed_builds(job: &Deployment) -> Option<String> {
+    let (name, image) = (job.full_name(), &job.image);
+    (!image.is_empty() && has_tag(image)).then(|| {
+        format!(
+            "if {image} has moved, these indexes and the dependents of {name} get a build that the completed indexes have not run\n\
+             hint: afterwards, run all indexes with: ring deployment rerun {name}"
+        )
+    })
 }
 
 /// Runs a finished job again, with the same specification.
@@ -113,6 +127,13 @@ mod tests {
         assert_eq!(spec.environment["DATABASE_URL"], EnvValue::Secret("database-url".into()));
         assert_eq!((spec.timeout, spec.retries, spec.stop_grace), (job.timeout, 2, Span::seconds(3)));
         assert_eq!((spec.on_node_loss, spec.restart, &spec.placement), (OnNodeLoss::Reschedule, job.restart, &job.placement));
+    }
+
+    #[test]
+    fn only_a_tag_can_give_the_failed_indexes_another_build() {
+        let warning = |image: &str| mixed_builds(&Deployment { image: image.to_owned(), ..fixtures::job() });
+        assert!(warning("app:1").unwrap().ends_with("ring deployment rerun production/migrate"));
+        assert_eq!((warning("app@sha256:ab"), warning("")), (None, None));
     }
 
     #[test]
