@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use ring_state::{Command, SUPPORTED_VERSION};
 use ring_store::{MemberVersion, ProposeError};
-use ring_types::ClusterVersion;
+use ring_types::DataFormat;
 use tokio::time::sleep;
 
 use crate::cluster::Cluster;
@@ -20,7 +20,7 @@ pub(crate) struct VersionUpgrade {
 }
 
 /// Returns the highest version that all members support, or None if one member did not answer.
-fn common_version(members: &[MemberVersion]) -> Option<ClusterVersion> {
+fn common_version(members: &[MemberVersion]) -> Option<DataFormat> {
     members.iter().map(|member| member.supported).min().flatten()
 }
 
@@ -64,15 +64,15 @@ mod tests {
         let one = |(id, level): (u64, &Option<u32>)| MemberVersion {
             id: MemberId(id),
             name: format!("c{id}"),
-            supported: level.map(ClusterVersion),
+            supported: level.map(DataFormat),
         };
         (1..).zip(levels).map(one).collect()
     }
 
     #[test]
     fn the_common_version_needs_a_reply_from_every_member() {
-        assert_eq!(common_version(&speaking(&[Some(2), Some(1), Some(3)])), Some(ClusterVersion(1)));
-        assert_eq!(common_version(&speaking(&[Some(2), Some(3)])), Some(ClusterVersion(2)));
+        assert_eq!(common_version(&speaking(&[Some(2), Some(1), Some(3)])), Some(DataFormat(1)));
+        assert_eq!(common_version(&speaking(&[Some(2), Some(3)])), Some(DataFormat(2)));
         assert_eq!(common_version(&speaking(&[Some(2), None])), None);
         assert_eq!(common_version(&[]), None);
     }
@@ -84,7 +84,7 @@ mod tests {
         for held_back in [&[ours, Some(1), ours], &[ours, None, ours]] {
             fake.set_levels(speaking(held_back));
             raise_version(&fake).await.unwrap();
-            assert_eq!((fake.state().cluster_version(), fake.proposals()), (ClusterVersion::FIRST, 0));
+            assert_eq!((fake.state().cluster_version(), fake.proposals()), (DataFormat::FIRST, 0));
         }
         fake.set_levels(speaking(&[ours, Some(SUPPORTED_VERSION.0 + 5), ours]));
         for _ in 0..2 {

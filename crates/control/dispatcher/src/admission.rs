@@ -9,7 +9,7 @@ use ring_state::{
     AgentRun, Command, HostCommand, HostFingerprint, KeyDigest, Node, Refusal, RefusalCode, Registration, Reply, State, limits,
 };
 use ring_store::Store;
-use ring_types::{ClusterVersion, Epoch, Feature, NodeId, NodeInfo, NodeStatus, RequestId, Revision, Span};
+use ring_types::{DataFormat, Epoch, Feature, NodeId, NodeInfo, NodeStatus, RequestId, Revision, Span};
 
 use super::session_context::SessionContext;
 use super::session_end::SessionEnd;
@@ -47,7 +47,7 @@ impl Applicant {
     }
 
     /// Returns the registration in the form that the cluster version supports.
-    fn command(&self, version: ClusterVersion, info: NodeInfo) -> Command {
+    fn command(&self, version: DataFormat, info: NodeInfo) -> Command {
         let Self { caller: Caller { node, key, .. }, run, fingerprint, earlier_runs } = self.clone();
         if !version.has(Feature::NodeHosts) {
             return Command::RegisterNode { node, boot: run, info };
@@ -75,7 +75,7 @@ impl Applicant {
     pub(super) async fn register(
         &self,
         context: &SessionContext,
-        version: ClusterVersion,
+        version: DataFormat,
         info: NodeInfo,
     ) -> Result<(Epoch, Revision), SessionEnd> {
         let command = self.command(version, info);

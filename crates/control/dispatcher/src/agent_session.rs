@@ -11,7 +11,7 @@ use ring_proto::agent::v1::{
     AgentMessage, Authorities, ControlMessage, ControlNodes, Heartbeat, HeartbeatReply, Hello, Welcome, agent_message,
 };
 use ring_state::{RowKey, State};
-use ring_types::{ClusterIncarnation, ClusterVersion, Epoch, Feature, NodeId, NodeInfo, RequestId};
+use ring_types::{ClusterIncarnation, DataFormat, Epoch, Feature, NodeId, NodeInfo, RequestId};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tonic::Streaming;
@@ -48,7 +48,7 @@ struct Registration {
     epoch: Epoch,
     applicant: Applicant,
     /// The newest cluster version that the agent supports.
-    level: ClusterVersion,
+    level: DataFormat,
     guard: SessionGuard,
     claims: mpsc::Sender<(ring_proto::agent::v1::ClaimRequest, Option<Ticket>)>,
     reports: mpsc::Sender<ring_proto::agent::v1::ReportRequest>,
@@ -147,7 +147,7 @@ impl AgentSession {
     /// session.
     fn spawn_workers(
         &self,
-        (epoch, applicant, level): (Epoch, Applicant, ClusterVersion),
+        (epoch, applicant, level): (Epoch, Applicant, DataFormat),
         workers: &mut JoinSet<()>,
     ) -> Registration {
         let claims = self.spawn_replier(workers, |context, node, (request, ticket)| async move {
@@ -399,15 +399,11 @@ mod tests {
 
     #[test]
     fn a_node_with_gpus_and_a_network_can_register_at_each_cluster_version() {
-        let full = NodeInfo {
-            level: ClusterVersion(4),
-            gpus: vec!["0".to_owned()],
-            network: Some(Box::default()),
-            ..NodeInfo::default()
-        };
-        for version in (1..=4).map(ClusterVersion) {
+        let full =
+            NodeInfo { level: DataFormat(4), gpus: vec!["0".to_owned()], network: Some(Box::default()), ..NodeInfo::default() };
+        for version in (1..=4).map(DataFormat) {
             let info = downgrade_node_info(version, full.clone());
-            assert_eq!(info == full, version == ClusterVersion(4));
+            assert_eq!(info == full, version == DataFormat(4));
             let command = Command::RegisterNode { node: NODE, boot: RequestId::NONE, info };
             assert!(command.required_version() <= version, "version {version}");
         }

@@ -3,11 +3,11 @@
 pub(crate) mod passwords;
 
 use ring_state::InstanceReport;
-use ring_types::{ClusterVersion, ExitOutcome, Feature, NodeInfo, UnknownExit};
+use ring_types::{DataFormat, ExitOutcome, Feature, NodeInfo, UnknownExit};
 
 /// Removes the fields that the cluster version does not support. The agent sends them again when the version is raised.
-pub(super) fn downgrade_node_info(version: ClusterVersion, info: NodeInfo) -> NodeInfo {
-    let level = if version.has(Feature::AgentVersion) { info.level } else { ClusterVersion::FIRST };
+pub(super) fn downgrade_node_info(version: DataFormat, info: NodeInfo) -> NodeInfo {
+    let level = if version.has(Feature::AgentVersion) { info.level } else { DataFormat::FIRST };
     let gpus = if version.has(Feature::NodeGpus) { info.gpus } else { Vec::new() };
     let network = info.network.filter(|_| version.has(Feature::Network));
     let network = network.map(|all| if version.has(Feature::NetworkFaults) { all } else { Box::new(all.without_faults()) });
@@ -24,7 +24,7 @@ pub(super) fn downgrade_node_info(version: ClusterVersion, info: NodeInfo) -> No
 
 /// Replaces values that the cluster version does not support. Version 1 has no exit status for lost virtual machines. Versions
 /// below 4 have none for commands that cannot be executed. Versions below 5 know neither anonymous volumes nor ended processes.
-pub(super) fn downgrade_report(level: ClusterVersion, report: &mut InstanceReport) {
+pub(super) fn downgrade_report(level: DataFormat, report: &mut InstanceReport) {
     if !level.has(Feature::DataReport) {
         report.volumes.clear();
         report.process_ended = false;

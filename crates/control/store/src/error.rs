@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use ring_types::{ClusterId, ClusterVersion, MemberId};
+use ring_types::{ClusterId, DataFormat, MemberId};
 
 /// The store cannot start, or it has stopped permanently.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -49,9 +49,9 @@ pub enum StoreError {
     UnsupportedVersion {
         /// The directory.
         path: PathBuf,
-        level: ClusterVersion,
+        level: DataFormat,
         /// The highest version that this release supports.
-        supported: ClusterVersion,
+        supported: DataFormat,
     },
     /// The directory already contains a cluster.
     #[error("{path} already has a cluster: use an empty directory to create a new one")]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ring_types::{ClusterId, ClusterVersion, MemberId};
+use ring_types::{ClusterId, DataFormat, MemberId};
 
 /// The owner of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +47,7 @@ pub struct MemberVersion {
     /// Name of the member.
     pub name: String,
     /// The highest supported version. None if the member does not respond.
-    pub supported: Option<ClusterVersion>,
+    pub supported: Option<DataFormat>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::common::{Member, Plain, namespace, request};
 use ring_state::{Command, SUPPORTED_VERSION};
 use ring_store::{Store, StoreError};
-use ring_types::{ClusterVersion, MemberId, RequestId};
+use ring_types::{DataFormat, MemberId, RequestId};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unsupported_cluster_version_stops_the_store_with_an_error() {
@@ -14,7 +14,7 @@ async fn an_unsupported_cluster_version_stops_the_store_with_an_error() {
     member.store.propose(request(1), namespace("before")).await.unwrap();
     let levels = member.store.member_versions().await;
     assert_eq!(levels.iter().map(|one| (one.id, one.supported)).collect::<Vec<_>>(), [(MemberId(1), Some(SUPPORTED_VERSION))]);
-    let next = ClusterVersion(SUPPORTED_VERSION.0 + 1);
+    let next = DataFormat(SUPPORTED_VERSION.0 + 1);
     let newer = |error: &StoreError| matches!(error, StoreError::UnsupportedVersion { level, supported, .. } if (*level, *supported) == (next, SUPPORTED_VERSION));
     member.store.propose(RequestId::NONE, Command::RaiseLevel { level: next }).await.unwrap_err();
     let ended = member.store.wait_failed().await;

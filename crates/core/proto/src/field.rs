@@ -13,7 +13,7 @@ use ring_state::{
 use ring_types::ingress::{IpNet, PortSet};
 use ring_types::network::{Ipv4Net, NodeNetwork};
 use ring_types::{
-    BackupPolicy, ClusterIncarnation, ClusterVersion, ContainerOptions, Cpu, Epoch, EventFilter, ExitStatus, Generation, Health,
+    BackupPolicy, ClusterIncarnation, ContainerOptions, Cpu, DataFormat, Epoch, EventFilter, ExitStatus, Generation, Health,
     KeyId, MemberId, Memory, Name, OneOff, PullProgress, Revision, Span, Timestamp, Upload,
 };
 
@@ -247,7 +247,7 @@ scalars! {
     MemberId as u64: |v| v.0, |v, _| Ok(Self(v));
     ClusterIncarnation as u64: |v| v.0, |v, _| Ok(Self(v));
     KeyId as u64: |v| v.0, |v, _| Ok(Self(v));
-    ClusterVersion as u32: |v| if *v == Self::FIRST { 0 } else { v.0 }, |v, _| Ok(Self::of(v));
+    DataFormat as u32: |v| if *v == Self::FIRST { 0 } else { v.0 }, |v, _| Ok(Self::of(v));
     Epoch as u64: |v| v.0, |v, _| Ok(Self(v));
     Generation as u64: |v| v.0, |v, _| Ok(Self(v));
     Revision as u64: |v| v.0, |v, _| Ok(Self(v));

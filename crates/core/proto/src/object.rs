@@ -2,11 +2,10 @@
 
 use ring_state::{
     Account, ApiToken, AuditContext, AuditEntry, AuditObject, AuditRecord, CaPhase, CaRotation, Canary, CanaryStep, Cause, Clock,
-    ClusterMeta, ClusterVersionRow, Config, DataKey, Deployment, Drain, Drill, Event, EventKind, EventLevel, FailedStart,
-    FailedStarts, Instance, JoinRole, JoinToken, Member, MemberState, Migration, Namespace, Node, PastRequest, Phase,
-    PlacementFailure, PlainId, PlainObject, PreviousVersion, RegistryPassword, RejectedNodes, RejectionReason, Role,
-    RolloutPhase, Run, RuntimeOutage, Scale, ScheduleProgress, Secret, SecretHistory, SecretValue, SkippedVersion, SlotHome,
-    Verdict, Volume,
+    ClusterMeta, Config, DataKey, Deployment, Drain, Drill, Event, EventKind, EventLevel, FailedStart, FailedStarts, FormatRow,
+    Instance, JoinRole, JoinToken, Member, MemberState, Migration, Namespace, Node, PastRequest, Phase, PlacementFailure,
+    PlainId, PlainObject, PreviousVersion, RegistryPassword, RejectedNodes, RejectionReason, Role, RolloutPhase, Run,
+    RuntimeOutage, Scale, ScheduleProgress, Secret, SecretHistory, SecretValue, SkippedVersion, SlotHome, Verdict, Volume,
 };
 use ring_types::{Condition, DeploymentStatus};
 
@@ -33,7 +32,7 @@ message! {
     PreviousVersion => Previous { spec, registry_password, volume_origin, image_digest, configs, untested, secrets }
     Scale => Scale { replicas, at }
     RegistryPassword => RegistryPassword { sealed, key, digest }
-    ClusterVersionRow => ClusterLevel { level }
+    FormatRow => ClusterLevel { level }
     CaRotation => CaRotation { id, certificate, key_sealed, phase, started_at, members, nodes, version }
     DataKey => DataKey { id, sealed, created_at, settled, version }
     PlacementFailure => PlacementFailure { missing, reasons }

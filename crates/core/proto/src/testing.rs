@@ -7,8 +7,7 @@ use std::sync::Arc;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use ring_types::{
-    ClusterIncarnation, ClusterVersion, Cpu, Epoch, EventFilter, Generation, KeyId, MemberId, Memory, Name, Revision, Span,
-    Timestamp,
+    ClusterIncarnation, Cpu, DataFormat, Epoch, EventFilter, Generation, KeyId, MemberId, Memory, Name, Revision, Span, Timestamp,
 };
 use uuid::Uuid;
 
@@ -85,7 +84,7 @@ sample! {
     MemberId: |s| Self(s.number());
     ClusterIncarnation: |s| Self(s.number());
     KeyId: |s| Self(s.number());
-    ClusterVersion: |s| Self::of(s.number() as u32);
+    DataFormat: |s| Self::of(s.number() as u32);
     Epoch: |s| Self(s.number());
     Generation: |s| Self(s.number());
     Revision: |s| Self(s.number());

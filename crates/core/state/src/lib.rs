@@ -26,7 +26,7 @@ pub use cluster::incarnation::{Drill, MEMBER_ID_STEP, NewIncarnation};
 pub use cluster::node_change::{NodeChange, NodeUpdate};
 pub use cluster::outage::{LostRuntime, RuntimeOutage};
 pub use cluster::remains::{DeletedVolume, Remains, RemovedNode};
-pub use cluster::version::{ClusterVersionRow, SUPPORTED_VERSION};
+pub use cluster::version::{FormatRow, SUPPORTED_VERSION};
 pub use commands::action::Action;
 pub use commands::command::{ApplyConfig, ApplyDeployment, Bootstrap, Command, EnrolMember, EnrolNode, Entry, PlainCommand};
 pub use commands::refusal::{Explanation, Refusal, RefusalCode, RefusalReason};

@@ -37,7 +37,7 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use ring_types::{
-    ClusterVersion, ConfigId, DeploymentId, Feature, InstanceId, InstanceState, JoinTokenId, KeyId, MemberId, Name, NodeId,
+    ConfigId, DataFormat, DeploymentId, Feature, InstanceId, InstanceState, JoinTokenId, KeyId, MemberId, Name, NodeId,
     RequestId, Revision, SecretId, Timestamp, TokenId, TransferId, UserId, VolumeId, WebhookId,
 };
 
@@ -50,10 +50,10 @@ use crate::network::NetworkIndex;
 use crate::scheduling::concurrency::QueueKey;
 use crate::tables::row::{RowReader, RowWriter};
 use crate::{
-    Account, ApiToken, AuditEntry, Backlog, BackupTarget, CaRotation, Certificate, Clock, ClusterMeta, ClusterVersionRow,
-    ConfigVersion, DataKey, Delivery, Deployment, Event, HistoryKey, ImageKey, IndexProgress, Instance, JoinToken, Leader,
-    Member, Namespace, Node, PastRequest, Problem, RefusalReason, Release, Secret, Silence, SlotHome, SlotKey, State,
-    StoredImage, TimelineEntry, Transfer, TrustRule, Usage, Volume, Webhook,
+    Account, ApiToken, AuditEntry, Backlog, BackupTarget, CaRotation, Certificate, Clock, ClusterMeta, ConfigVersion, DataKey,
+    Delivery, Deployment, Event, FormatRow, HistoryKey, ImageKey, IndexProgress, Instance, JoinToken, Leader, Member, Namespace,
+    Node, PastRequest, Problem, RefusalReason, Release, Secret, Silence, SlotHome, SlotKey, State, StoredImage, TimelineEntry,
+    Transfer, TrustRule, Usage, Volume, Webhook,
 };
 
 tables! {
@@ -80,7 +80,7 @@ tables! {
         19 Leader => Arc<Leader>, leader: Single;
         20 DataKey(id: KeyId) => Arc<DataKey>, data_keys: Map;
         21 CaRotation => Arc<CaRotation>, ca_rotation: Single;
-        22 Level => ClusterVersionRow, level: [ClusterVersion];
+        22 Level => FormatRow, level: [DataFormat];
         23 Certificate(host: String) => Arc<Certificate>, certificates: Map, since Ingress;
         // The box keeps all keys small.
         24 SlotHome(key: Box<SlotKey> = SlotHome::key) => Arc<SlotHome>, slot_homes: [OrdMap<SlotKey, Arc<SlotHome>>],

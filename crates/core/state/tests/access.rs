@@ -5,9 +5,7 @@ use ring_state::{
     ApiToken, Bootstrap, Command, EnrolMember, EnrolNode, Entry, IssuerKind, JoinRole, JoinToken, RefusalCode, Reply, State,
     TokenRotation, TokenUse, TrustCommand, TrustRule, TrustedIdentity, TrustedIssuer, UserUpdate,
 };
-use ring_types::{
-    ClusterId, ClusterVersion, JoinTokenId, MemberId, NodeId, RequestId, Revision, Span, Timestamp, TokenId, UserId,
-};
+use ring_types::{ClusterId, DataFormat, JoinTokenId, MemberId, NodeId, RequestId, Revision, Span, Timestamp, TokenId, UserId};
 use uuid::Uuid;
 
 const TOKEN: TokenId = TokenId(Uuid::from_u128(7));
@@ -99,7 +97,7 @@ fn at_level(level: u32) -> (State, u64) {
         api_address: "127.0.0.1:3030".into(),
         admin: ADMIN,
         admin_password_hash: "hash".into(),
-        level: ClusterVersion(level),
+        level: DataFormat(level),
     };
     let (mut state, mut index) = (State::default(), 0);
     let tokens = [token(TOKEN, "ci", 1), token(SESSION, "", 2)].map(Command::CreateToken);

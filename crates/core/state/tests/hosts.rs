@@ -8,7 +8,7 @@ use ring_state::{
     Reply,
 };
 use ring_types::{
-    ClusterVersion, Epoch, ExitOutcome, Goal, InstanceState, NodeId, NodeStatus, RequestId, Span, StartFailure, UnknownExit,
+    DataFormat, Epoch, ExitOutcome, Goal, InstanceState, NodeId, NodeStatus, RequestId, Span, StartFailure, UnknownExit,
 };
 use uuid::Uuid;
 
@@ -112,7 +112,7 @@ fn an_old_ledger_can_neither_start_a_claimed_worker_again_nor_report_that_it_nev
     let not_started = ExitOutcome::NotStarted { cause: StartFailure::NodeGone, message: String::new() };
     for (version, is_trusted) in [(5, true), (6, false)] {
         let restored = || {
-            let mut world = World::at_version(ClusterVersion(version));
+            let mut world = World::at_version(DataFormat(version));
             let node = world.node(1);
             register(&mut world, 1, KEY, Some(HOST), Previous::Missing);
             let (id, _) = world.apply(10, worker("db", 1));

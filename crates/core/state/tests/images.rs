@@ -3,10 +3,10 @@
 use crate::common;
 use crate::common::{World, instance_id};
 use ring_state::{Action, Command, InstanceReport, ReplaceDeployment, Reply};
-use ring_types::{ClusterVersion, Epoch, InstanceState, NodeId, Specification};
+use ring_types::{DataFormat, Epoch, InstanceState, NodeId, Specification};
 
 /// Two claimed instances of one deployment on two nodes.
-fn world(level: ClusterVersion) -> (World, [NodeId; 2]) {
+fn world(level: DataFormat) -> (World, [NodeId; 2]) {
     let mut world = World::new();
     if level < ring_state::SUPPORTED_VERSION {
         world = below(world, level);
@@ -23,9 +23,9 @@ fn world(level: ClusterVersion) -> (World, [NodeId; 2]) {
 }
 
 /// The same cluster at an older version.
-fn below(mut world: World, level: ClusterVersion) -> World {
+fn below(mut world: World, level: DataFormat) -> World {
     let rows = world.state.rows().filter(|row| !matches!(row, ring_state::Row::Level(_)));
-    let row = ring_state::Row::Level(ring_state::ClusterVersionRow { level });
+    let row = ring_state::Row::Level(ring_state::FormatRow { level });
     world.state = ring_state::State::from_rows(world.state.revision(), rows.chain([row])).unwrap();
     world
 }
@@ -59,17 +59,17 @@ fn the_id_of_a_locally_built_image_is_not_shared() {
 
 #[test]
 fn below_version_4_the_latest_digest_is_recorded_but_not_enforced() {
-    let (mut world, [one, two]) = world(ClusterVersion(3));
+    let (mut world, [one, two]) = world(DataFormat(3));
     reports(&mut world, one, 1, InstanceState::Running, "sha256:a");
     reports(&mut world, two, 2, InstanceState::Running, "sha256:b");
     assert_eq!(recorded(&world), Some("sha256:b"));
     assert_eq!(world.state.pinned_image_digest(common::deployment_id(1)), None);
-    world.run(Command::RaiseLevel { level: ClusterVersion(4) });
+    world.run(Command::RaiseLevel { level: DataFormat(4) });
     assert_eq!(world.state.pinned_image_digest(common::deployment_id(1)), Some("sha256:b"));
 }
 
 /// A worker with the id 1, whose tag was resolved to `sha256:a`.
-fn resolved(level: ClusterVersion) -> (World, NodeId) {
+fn resolved(level: DataFormat) -> (World, NodeId) {
     let mut world = World::at_version(level);
     let node = world.node(1);
     world.apply(1, common::worker("w", 1));
@@ -97,9 +97,7 @@ fn replace(world: &mut World, n: u128, command: fn(ReplaceDeployment) -> Command
 
 #[test]
 fn a_rollback_runs_the_digest_that_ran_before() {
-    for (level, expected) in
-        [(ring_state::SUPPORTED_VERSION, [Some("sha256:a"), Some("sha256:b")]), (ClusterVersion(4), [None; 2])]
-    {
+    for (level, expected) in [(ring_state::SUPPORTED_VERSION, [Some("sha256:a"), Some("sha256:b")]), (DataFormat(4), [None; 2])] {
         let (mut world, node) = resolved(level);
         world.apply(2, Specification { command: vec!["new".to_owned()], ..common::worker("w", 1) });
         resolve(&mut world, node, 2, "sha256:b");

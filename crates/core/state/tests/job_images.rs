@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ring_state::{ApplyDeployment, Command, EventKind, EventLevel, InstanceReport, ReplaceDeployment};
 use ring_types::{
-    ClusterVersion, DependencySpec, Epoch, ExitOutcome, InstanceState, NodeId, Prerequisite, PullPolicy, Specification,
+    DataFormat, DependencySpec, Epoch, ExitOutcome, InstanceState, NodeId, Prerequisite, PullPolicy, Specification,
 };
 
 use crate::common::{self, World, deployment_id, instance_id, node_id};
@@ -26,7 +26,7 @@ fn web() -> Specification {
 }
 
 /// Two nodes, and one apply of deployments with the ids from 1.
-fn applied(level: ClusterVersion, specs: Vec<Specification>) -> World {
+fn applied(level: DataFormat, specs: Vec<Specification>) -> World {
     let mut world = World::at_version(level);
     (1..=2).for_each(|number| _ = world.node(number));
     let requests = (1..).zip(specs).map(|(id, spec)| ApplyDeployment::new(deployment_id(id), Arc::new(spec)));
@@ -108,7 +108,7 @@ fn the_newest_of_several_jobs_gives_its_build_and_the_others_a_warning() {
 
 #[test]
 fn a_failed_run_with_the_same_build_does_not_hide_the_warning() {
-    let mut world = applied(ClusterVersion(5), vec![migration(), web()]);
+    let mut world = applied(DataFormat(5), vec![migration(), web()]);
     run_job(&mut world, JOB, "sha256:a", 1);
     world.apply(3, Specification { command: vec!["corrected".to_owned()], ..migration() });
     run_job(&mut world, 3, "sha256:b", 0);
@@ -131,7 +131,7 @@ fn a_version_that_is_newer_than_the_job_resolves_the_tag_and_is_warned() {
 fn an_older_cluster_and_another_pull_policy_give_a_warning() {
     let mut cached = migration();
     cached.config.image_pull_policy = PullPolicy::IfNotPresent;
-    for (level, job, recorded) in [(ClusterVersion(5), migration(), 0), (ring_state::SUPPORTED_VERSION, cached, 1)] {
+    for (level, job, recorded) in [(DataFormat(5), migration(), 0), (ring_state::SUPPORTED_VERSION, cached, 1)] {
         let mut world = applied(level, vec![job, web()]);
         run_job(&mut world, JOB, "sha256:a", 0);
         assert_eq!(start(&mut world, WEB, node_id(1), "sha256:b", false), "sha256:b");

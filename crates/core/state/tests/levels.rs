@@ -6,8 +6,8 @@ use std::sync::Arc;
 use crate::common::World;
 use ring_state::{ApplyDeployment, Command, Entry, InstanceReport, NodeChange, NodeUpdate, Row, SUPPORTED_VERSION, State};
 use ring_types::{
-    ClusterVersion, DeploymentId, Epoch, ExitOutcome, ExitStatus, InstanceId, InstanceState, NodeId, NodeInfo, NodeStatus,
-    RequestId, Revision, Span, Timestamp, UnknownExit,
+    DataFormat, DeploymentId, Epoch, ExitOutcome, ExitStatus, InstanceId, InstanceState, NodeId, NodeInfo, NodeStatus, RequestId,
+    Revision, Span, Timestamp, UnknownExit,
 };
 use uuid::Uuid;
 
@@ -64,7 +64,7 @@ fn version_2_commands() -> [(Command, &'static str); 5] {
     let deployments = vec![ApplyDeployment::new(DeploymentId(Uuid::from_u128(1)), Arc::new(spec))];
     let apply = Command::apply_deployments(deployments);
     let node = NodeId(Uuid::from_u128(1));
-    let info = NodeInfo { level: ClusterVersion(2), ..NodeInfo::default() };
+    let info = NodeInfo { level: DataFormat(2), ..NodeInfo::default() };
     let (epoch, status, silent_since) = (Epoch(1), NodeStatus::Lost, Some(Timestamp(1)));
     let change = NodeChange { node, epoch, status, held: false, silent_since };
     let report = InstanceReport { cut_off: true, ..InstanceReport::new(InstanceId(Uuid::from_u128(1)), InstanceState::Exited) };
@@ -92,12 +92,12 @@ fn version_3_command() -> Command {
 fn the_cluster_version_only_rises_and_rejects_newer_features() {
     let mut state = State::default();
     let raise = |state: &mut State, index, level| {
-        let command = Command::RaiseLevel { level: ClusterVersion(level) };
+        let command = Command::RaiseLevel { level: DataFormat(level) };
         state.apply(Revision(index), &Entry { at: Timestamp(1), request: RequestId::NONE, command });
     };
     let rows = |state: &State| state.rows().filter(|row| matches!(row, Row::Level(_))).count();
     let needs = drain(NodeId(Uuid::from_u128(1)), true);
-    assert_eq!((state.cluster_version(), rows(&state)), (ClusterVersion::FIRST, 0));
+    assert_eq!((state.cluster_version(), rows(&state)), (DataFormat::FIRST, 0));
     let early = state.check_version(&needs).unwrap();
     assert!(early.to_string().contains("requires cluster level 2, but the cluster has level 1"), "{early}");
     assert_eq!(state.check_version(&drain(NodeId(Uuid::from_u128(1)), false)), None);
@@ -107,15 +107,15 @@ fn the_cluster_version_only_rises_and_rejects_newer_features() {
     }
     raise(&mut state, 1, 2);
     assert!(version_2_commands().iter().all(|(command, _)| state.check_version(command).is_none()));
-    assert_eq!((state.cluster_version(), rows(&state), state.check_version(&needs)), (ClusterVersion(2), 1, None));
+    assert_eq!((state.cluster_version(), rows(&state), state.check_version(&needs)), (DataFormat(2), 1, None));
     raise(&mut state, 2, 1);
-    assert_eq!(state.cluster_version(), ClusterVersion(2));
+    assert_eq!(state.cluster_version(), DataFormat(2));
     let early = state.check_version(&version_3_command()).unwrap();
     assert!(early.to_string().starts_with("a report with an epoch requires cluster level 3"), "{early}");
     raise(&mut state, 3, 3);
     assert_eq!(state.check_version(&version_3_command()), None);
     let again = State::from_rows(state.revision(), state.rows()).unwrap();
-    assert_eq!(again.cluster_version(), ClusterVersion(3), "the rows contain the version");
+    assert_eq!(again.cluster_version(), DataFormat(3), "the rows contain the version");
     assert_eq!(World::new().state.cluster_version(), SUPPORTED_VERSION, "a new cluster starts with the version of its release");
 }
 
@@ -128,6 +128,6 @@ fn a_manifest_requires_the_highest_version_of_its_fields() {
     for specs in [[old.clone(), new.clone()], [new, old]] {
         let deployments = specs.map(|spec| ApplyDeployment::new(DeploymentId(Uuid::nil()), Arc::new(spec))).to_vec();
         let apply = Command::apply_deployments(deployments);
-        assert_eq!(apply.required_version(), ClusterVersion(5));
+        assert_eq!(apply.required_version(), DataFormat(5));
     }
 }

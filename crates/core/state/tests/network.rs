@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use crate::common::{World, deployment_id, instance_id, name, node_id, worker};
 use proptest::prelude::*;
-use ring_state::{Action, ClusterVersionRow, Command, NetworkSnapshot, Reply, Row, SUPPORTED_VERSION, State};
+use ring_state::{Action, Command, FormatRow, NetworkSnapshot, Reply, Row, SUPPORTED_VERSION, State};
 use ring_types::network::{AddressPlan, NetworkView, NodeNetwork, NodeTunnel, subnet_of};
 use ring_types::{
-    ClusterVersion, ExitOutcome, Goal, InstanceState, NetworkMode, NodeInfo, RuntimeKind, Span, Specification, StopCause,
+    DataFormat, ExitOutcome, Goal, InstanceState, NetworkMode, NodeInfo, RuntimeKind, Span, Specification, StopCause,
 };
 
 fn join(world: &mut World, n: u128, key: u8, host_network: &str) {
@@ -73,7 +73,7 @@ fn only_nodes_without_a_conflict_become_peers() {
 #[test]
 fn an_older_cluster_selects_the_earlier_range_and_keeps_it() {
     let mut world = World::new();
-    let version_4 = |row| if let Row::Level(_) = row { Row::Level(ClusterVersionRow { level: ClusterVersion(4) }) } else { row };
+    let version_4 = |row| if let Row::Level(_) = row { Row::Level(FormatRow { level: DataFormat(4) }) } else { row };
     world.state = State::from_rows(world.state.revision(), world.state.rows().map(version_4)).unwrap();
     join(&mut world, 1, 1, "192.168.0.0/24");
     world.run(Command::RaiseLevel { level: SUPPORTED_VERSION });

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ring_state::{Command, Config, PlainCommand, PlainId, RefusalCode, Reply};
-use ring_types::{ClusterVersion, ConfigId, MountSpec, Permission, Revision, Timestamp, VolumeDriver, VolumeKind};
+use ring_types::{ConfigId, DataFormat, MountSpec, Permission, Revision, Timestamp, VolumeDriver, VolumeKind};
 use uuid::Uuid;
 
 use crate::common::{World, job, name};
@@ -80,7 +80,7 @@ fn only_force_deletes_an_object_in_use() {
 
 #[test]
 fn an_older_cluster_accepts_neither_entry() {
-    let world = World::at_version(ClusterVersion(4));
+    let world = World::at_version(DataFormat(4));
     for command in [put(1, "a", "", true), delete(1, false)] {
         assert!(world.state.check_version(&command).is_some(), "{command:?}");
     }

@@ -5,7 +5,7 @@ use ring_state::{
     RefusalReason, Reply,
 };
 use ring_types::network::AddressPlan;
-use ring_types::{ClusterVersion, Feature, MemberId, RequestId, Revision, SecretId, UserId};
+use ring_types::{DataFormat, Feature, MemberId, RequestId, Revision, SecretId, UserId};
 use uuid::Uuid;
 
 use crate::common::{World, deployment_id, job, join_token, name};
@@ -22,7 +22,7 @@ fn outdated_step() -> Command {
 }
 
 /// Sends commands that the cluster rejects, and returns each refusal with its text in the release with version 4.
-fn rejections(version: ClusterVersion) -> Vec<(Refusal, String)> {
+fn rejections(version: DataFormat) -> Vec<(Refusal, String)> {
     let mut world = World::at_version(version);
     let (id, _) = world.apply(1, job("batch"));
     let secret = SecretId(Uuid::from_u128(2));
@@ -69,14 +69,14 @@ fn rejections(version: ClusterVersion) -> Vec<(Refusal, String)> {
 
 #[test]
 fn an_older_cluster_stores_the_texts_of_its_release() {
-    for (refusal, released) in rejections(ClusterVersion(4)) {
+    for (refusal, released) in rejections(DataFormat(4)) {
         assert_eq!(refusal.explanation, Explanation::Text(released));
     }
 }
 
 #[test]
 fn a_current_cluster_stores_reasons_with_the_same_codes() {
-    for ((new, _), (old, _)) in rejections(Feature::RefusalReasons.version()).into_iter().zip(rejections(ClusterVersion(4))) {
+    for ((new, _), (old, _)) in rejections(Feature::RefusalReasons.version()).into_iter().zip(rejections(DataFormat(4))) {
         assert!(matches!(new.explanation, Explanation::Reason(_)), "{new:?}");
         assert_eq!(new.code, old.code, "{new}");
     }
@@ -84,7 +84,7 @@ fn a_current_cluster_stores_reasons_with_the_same_codes() {
 
 #[test]
 fn the_reply_and_the_audit_log_keep_their_form_after_an_upgrade() {
-    let mut world = World::at_version(ClusterVersion(4));
+    let mut world = World::at_version(DataFormat(4));
     let note = AuditContext::for_system("authority.step", "test", "c1");
     let audited = Command::Audited(Box::new(AuditedCommand { note, command: Box::new(outdated_step()) }));
     let before = refusal(world.run_as(REQUEST, audited.clone()));

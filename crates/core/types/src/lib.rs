@@ -15,11 +15,11 @@ mod specification;
 mod validate;
 mod values;
 
+pub use cluster::data_format::DataFormat;
 pub use cluster::feature::Feature;
 pub use cluster::incarnation::{ClusterIncarnation, ClusterIncarnationError};
 pub use cluster::node::{NodeCapacity, NodeInfo, NodeStatus, RuntimeReport};
 pub use cluster::transfer::{CopyMark, FINAL_PASS, LIVE_PASS, REPLACED_VOLUME_MARK, TransferKind, TransferPhase, VolumeNote};
-pub use cluster::version::ClusterVersion;
 pub use observation::metrics;
 pub use observation::output;
 pub use observation::problem::{ProblemKind, ProblemSource, SubjectKind, TimelineKind};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use ring_runtime::{ClusterAttachment, ClusterNetwork, Runtime, RuntimeError};
-use ring_types::{ClusterVersion, Feature, InstanceId, NodeId, RuntimeKind, StartFailure};
+use ring_types::{DataFormat, Feature, InstanceId, NodeId, RuntimeKind, StartFailure};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -75,8 +75,8 @@ pub(crate) struct Context {
 
 impl Context {
     /// Control nodes up to version 3 do not send the version. So it is the first one for them, and before the first session.
-    pub(crate) fn cluster_version(&self) -> ClusterVersion {
-        ClusterVersion::of(self.cluster_version.load(Ordering::Relaxed))
+    pub(crate) fn cluster_version(&self) -> DataFormat {
+        DataFormat::of(self.cluster_version.load(Ordering::Relaxed))
     }
 
     /// Whether the cluster stores the anonymous volumes of slots, and the end of a process without its exit status.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use ring_cli::output::{print_data, print_note};
 use ring_config::Paths;
 use ring_server::{API_PORT, CLUSTER_PORT};
-use ring_types::ClusterVersion;
+use ring_types::DataFormat;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -19,7 +19,7 @@ pub(super) fn describe() -> ExitCode {
     let authority =
         Paths::of_service().ok().and_then(|paths| super::install::authorities(&paths).ok()?.fingerprints().first().copied());
     let authority = authority.map(|fingerprint| format!("\nauthority={fingerprint}")).unwrap_or_default();
-    let text = format!("version={}\nlevel={}{authority}", env!("CARGO_PKG_VERSION"), ClusterVersion::NEWEST.0);
+    let text = format!("version={}\nlevel={}{authority}", env!("CARGO_PKG_VERSION"), DataFormat::NEWEST.0);
     ExitCode::from(u8::from(print_data(&text).is_err()))
 }
 

@@ -2,7 +2,7 @@
 
 use futures::FutureExt;
 use ring_state::RowKey;
-use ring_types::{ClusterVersion, InstanceState};
+use ring_types::{DataFormat, InstanceState};
 use uuid::Uuid;
 
 use super::*;
@@ -47,7 +47,7 @@ fn a_node_is_notified_of_deleted_instances_and_resolved_images() {
     dispatch(&dispatcher, &before, &State::default(), [RowKey::Instance(instance(1))]);
     assert_eq!(pending_changes(&mut node), [RowKey::Instance(instance(1))]);
     let mut after = before.clone();
-    assert!(after.cluster_version() >= ClusterVersion(4));
+    assert!(after.cluster_version() >= DataFormat(4));
     report(&mut after, 0, InstanceState::Preparing, Some("sha256:a"));
     dispatch(&dispatcher, &before, &after, [RowKey::Deployment(DEPLOYMENT)]);
     assert_eq!(pending_changes(&mut node), [RowKey::Deployment(DEPLOYMENT)]);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ring_state::{Deployment, Node, RejectionReason, Usage, Volume};
-use ring_types::{ClusterVersion, Feature, NetworkMode, NodeId, NodeStatus, Port, Protocol, Specification};
+use ring_types::{DataFormat, Feature, NetworkMode, NodeId, NodeStatus, Port, Protocol, Specification};
 
 use super::{InstanceCounts, Placer};
 
@@ -134,7 +134,7 @@ fn runtime_missing(node: &Node, spec: &Specification) -> Option<RejectionReason>
 }
 
 /// Returns the oldest version of agents that supports all fields. An older agent would ignore them.
-pub(super) fn required_agent(spec: &Specification) -> ClusterVersion {
+pub(super) fn required_agent(spec: &Specification) -> DataFormat {
     // Control nodes alone implement the other features. An ingress node reaches only the instances of agents that know routes.
     let needs_agent = |feature: &Feature| {
         matches!(
@@ -160,7 +160,7 @@ pub(super) fn required_agent(spec: &Specification) -> ClusterVersion {
                 | Feature::KeepAnonymous
         )
     };
-    ClusterVersion::required_for(spec.features().filter(needs_agent))
+    DataFormat::required_for(spec.features().filter(needs_agent))
 }
 
 fn agent_too_old(node: &Node, spec: &Specification) -> Option<RejectionReason> {

@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use ring_state::{Deployment, Instance, Node, RejectedNodes, RejectionReason, State, Usage, may_run};
 use ring_types::{
-    ClusterVersion, Constraint, Cpu, DeploymentId, InstanceId, Memory, NetworkMode, NodeId, RuntimeKind, Specification, VolumeId,
+    Constraint, Cpu, DataFormat, DeploymentId, InstanceId, Memory, NetworkMode, NodeId, RuntimeKind, Specification, VolumeId,
 };
 
 pub(crate) use group::Group;
@@ -43,7 +43,7 @@ struct PlacementClass {
     cpu: Cpu,
     memory: Memory,
     gpus: u32,
-    agent_version: ClusterVersion,
+    agent_version: DataFormat,
     needs_address: bool,
     /// The platform of a stored image.
     platform: Option<String>,

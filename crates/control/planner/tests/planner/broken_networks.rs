@@ -2,7 +2,7 @@
 
 use ring_state::{Bootstrap, Command, Reply, SUPPORTED_VERSION, State};
 use ring_types::network::{NodeNetwork, NodeTunnel};
-use ring_types::{ClusterId, ClusterVersion, NetworkMode, NodeId, NodeInfo, RuntimeKind, Specification, UserId};
+use ring_types::{ClusterId, DataFormat, NetworkMode, NodeId, NodeInfo, RuntimeKind, Specification, UserId};
 use uuid::Uuid;
 
 use crate::broken_nodes::edit_info;
@@ -10,7 +10,7 @@ use crate::data_world::with_folder;
 use crate::world::{World, creates, name, worker};
 
 /// A cluster with one node in the cluster network.
-fn cluster(level: ClusterVersion) -> (World, NodeId) {
+fn cluster(level: DataFormat) -> (World, NodeId) {
     let mut world = World::current(0);
     world.state = State::default();
     let reply = world.apply(Command::Bootstrap(Bootstrap {
@@ -107,6 +107,6 @@ fn nodes_outside_the_network_and_older_releases_run_instances_without_an_address
     check(SUPPORTED_VERSION, |info| *network(info) = NodeNetwork::unavailable("disabled"));
     check(SUPPORTED_VERSION, |info| network(info).runtimes.clear());
     check(SUPPORTED_VERSION, |info| info.network = None);
-    check(SUPPORTED_VERSION, |info| info.level = ClusterVersion(4));
-    check(ClusterVersion(4), |_| ());
+    check(SUPPORTED_VERSION, |info| info.level = DataFormat(4));
+    check(DataFormat(4), |_| ());
 }

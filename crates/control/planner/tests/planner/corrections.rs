@@ -1,7 +1,7 @@
 //! Tests a third version during or after an update that does not succeed. The first version and its data must stay.
 
 use ring_state::{Command, DeploymentChange};
-use ring_types::{ClusterVersion, Condition, DeploymentStatus, ExitOutcome, Specification};
+use ring_types::{Condition, DataFormat, DeploymentStatus, ExitOutcome, Specification};
 
 use crate::world::{World, gated, worker};
 
@@ -69,7 +69,7 @@ fn a_second_version_without_checks_counts_as_good_until_it_crashes() {
 
 #[test]
 fn released_clusters_replace_the_second_version() {
-    let mut world = World::of_release(ClusterVersion(5));
+    let mut world = World::of_release(DataFormat(5));
     world.node("n0", 4000, 8000, &[]);
     world.create(gated("db", 1, "v1"));
     world.run_for(5);

@@ -2,7 +2,7 @@
 
 use ring_state::{Command, DeploymentChange, InstanceReport};
 use ring_types::{
-    ClusterVersion, DeploymentStatus, ExitOutcome, Feature, Goal, InstanceState, NodeStatus, Port, Protocol, Span, Specification,
+    DataFormat, DeploymentStatus, ExitOutcome, Feature, Goal, InstanceState, NodeStatus, Port, Protocol, Span, Specification,
     StartFailure, VolumeKind,
 };
 
@@ -315,7 +315,7 @@ fn an_explicit_reschedule_never_puts_two_versions_on_one_folder() {
 
 #[test]
 fn an_upgrade_adopts_running_instances_in_any_slot_and_restarts_nothing() {
-    let mut world = World::of_release(ClusterVersion(4));
+    let mut world = World::of_release(DataFormat(4));
     let nodes = ["a", "b", "c"].map(|name| world.node(name, 4000, 8000, &[]));
     world.create(with_folder(1, "v1"));
     world.run_for(5);

@@ -185,7 +185,7 @@ fn a_deployment_waits_for_its_node_when_configured() {
 
 #[test]
 fn agents_without_stop_on_disconnect_are_excluded() {
-    let mut world = World::with_agents(2, ring_types::ClusterVersion::FIRST);
+    let mut world = World::with_agents(2, ring_types::DataFormat::FIRST);
     let id = world.create(alone(worker("w", 1)));
     world.settle();
     let failure = world.deployment(id).placement_failure.clone().unwrap();

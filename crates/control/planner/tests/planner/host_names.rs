@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ring_state::{Command, SUPPORTED_VERSION};
 use ring_types::network::HostSuffix;
-use ring_types::{ClusterVersion, ExitOutcome, NodeStatus, Specification};
+use ring_types::{DataFormat, ExitOutcome, NodeStatus, Specification};
 
 use crate::data_world::with_folder;
 use crate::world::{World, gated};
@@ -66,7 +66,7 @@ fn a_slot_keeps_its_host_name_through_its_life() {
 
 #[test]
 fn a_slot_from_before_the_upgrade_keeps_the_name_that_it_has() {
-    let mut world = World::of_release(ClusterVersion(5));
+    let mut world = World::of_release(DataFormat(5));
     let node = world.node("a", 4000, 8000, &[]);
     world.create(stable(with_folder(2, "v1")));
     let first = world.host_names();

@@ -2,7 +2,7 @@
 
 use ring_state::{Command, ImageCommand, PushImage, SUPPORTED_VERSION};
 use ring_types::image::{Blob, ImageContents};
-use ring_types::{ClusterVersion, NodeInfo, Probe, RestartOn, Specification};
+use ring_types::{DataFormat, NodeInfo, Probe, RestartOn, Specification};
 
 use crate::world::{World, gated, name};
 
@@ -19,7 +19,7 @@ fn an_older_agent_gets_no_instance_with_a_field_that_it_would_ignore() {
         |spec| spec.keep_anonymous = true,
     ];
     for edit in edits {
-        let (mut world, mut spec) = (World::with_agents(1, ClusterVersion(4)), gated("db", 1, "v1"));
+        let (mut world, mut spec) = (World::with_agents(1, DataFormat(4)), gated("db", 1, "v1"));
         edit(&mut spec);
         let id = world.create(spec.clone());
         world.settle();

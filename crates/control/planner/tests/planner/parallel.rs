@@ -2,8 +2,7 @@
 
 use ring_state::{Command, DeploymentChange, Reply, SUPPORTED_VERSION, State};
 use ring_types::{
-    ClusterVersion, DeploymentId, DeploymentStatus, ExitOutcome, ExitStatus, NodeStatus, Parallel, Span, Specification,
-    StartFailure,
+    DataFormat, DeploymentId, DeploymentStatus, ExitOutcome, ExitStatus, NodeStatus, Parallel, Span, Specification, StartFailure,
 };
 
 use crate::world::{World, job};
@@ -137,7 +136,7 @@ fn a_changed_parallelism_keeps_the_results_of_the_indexes() {
     assert_eq!(run_to_end(&mut world, id, |_, _| 0), [5, 6, 7]);
     assert_eq!(world.change(spec(9, 3, None), false).outcome, DeploymentChange::Replaced(id));
 
-    let mut older = World::of_release(ClusterVersion(4));
+    let mut older = World::of_release(DataFormat(4));
     let id = older.create(spec(8, 1, None));
     assert_eq!(older.change(spec(8, 4, None), false).outcome, DeploymentChange::Replaced(id));
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 use ring_state::{Command, Usage};
 use ring_types::{
-    CheckAction, CheckSpec, ClusterVersion, DependencySpec, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceId,
+    CheckAction, CheckSpec, DataFormat, DependencySpec, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceId,
     InstanceState, Kind, NodeId, NodeStatus, OnNodeLoss, Prerequisite, Span, Specification, StartFailure, UnknownExit,
 };
 
@@ -260,7 +260,7 @@ proptest! {
 
     #[test]
     fn invariants_hold_for_any_event_sequence(steps in steps(), agents in 3u32..5) {
-        let mut world = World::with_agents(2, ClusterVersion(agents));
+        let mut world = World::with_agents(2, DataFormat(agents));
         let mut history = History::default();
         for step in &steps {
             apply_step(&mut world, step);
@@ -273,7 +273,7 @@ proptest! {
     /// If all nodes work, all jobs end, all workers run, and deleted deployments disappear.
     #[test]
     fn every_deployment_recovers(steps in steps(), agents in 3u32..5) {
-        let mut world = World::with_agents(2, ClusterVersion(agents));
+        let mut world = World::with_agents(2, DataFormat(agents));
         let mut history = History::default();
         steps.iter().for_each(|step| apply_step(&mut world, step));
         for id in nodes(&world) {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ring_state::{Command, DeploymentChange as Done};
 use ring_types::{
-    ClusterVersion, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceId, RestartPolicy, Span, Specification, Timestamp,
+    DataFormat, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceId, RestartPolicy, Span, Specification, Timestamp,
 };
 
 use crate::world::{World, gated, job, needs, worker};
@@ -113,7 +113,7 @@ fn an_apply_restarts_a_failed_worker() {
 /// A final status from an older release has no effect while instances run.
 #[test]
 fn a_running_worker_is_scaled_and_updated_in_any_status() {
-    let mut world = World::of_release(ClusterVersion(3));
+    let mut world = World::of_release(DataFormat(3));
     world.node("n0", 4000, 8000, &[]);
     let spec = |replicas, image: &str| Specification {
         restart: RestartPolicy { max: 1, ..RestartPolicy::default() },
@@ -181,7 +181,7 @@ fn an_oversized_instance_is_placed_when_a_larger_node_joins() {
 /// Clients already know this status as the end of the job.
 #[test]
 fn a_job_failed_by_an_older_release_never_runs() {
-    let mut world = World::of_release(ClusterVersion(3));
+    let mut world = World::of_release(DataFormat(3));
     world.node("small", 1000, 8000, &[]);
     let id = world.create(needs(job("j"), 9000, 1));
     world.settle();

@@ -2,7 +2,7 @@
 
 use ring_state::{Action, Command, DeploymentChange as Done, may_start};
 use ring_types::{
-    ClusterVersion, DeploymentId, DeploymentStatus, ExitOutcome, Goal, Port, Protocol, Span, Specification, StartFailure,
+    DataFormat, DeploymentId, DeploymentStatus, ExitOutcome, Goal, Port, Protocol, Span, Specification, StartFailure,
 };
 
 use crate::rollouts::{make_ready, remove_stopped, wanted};
@@ -225,7 +225,7 @@ fn deleting_the_old_version_meanwhile_lets_the_new_one_start() {
 #[test]
 fn agents_that_cannot_hold_are_updated_as_before() {
     let mut world = modern(1);
-    world.agents = ClusterVersion(3);
+    world.agents = DataFormat(3);
     world.node("older", 4000, 8000, &[]);
     let old = running(&mut world, version(1, "v1"));
     assert_eq!(world.change(version(1, "v2"), false).outcome, Done::Replaced(old));

@@ -1,7 +1,7 @@
 //! Tests restarts and rollbacks.
 
 use ring_state::{Command, DeploymentChange as Done, RefusalCode};
-use ring_types::{ClusterVersion, DeploymentStatus, EnvValue, ExitOutcome, Span, Specification};
+use ring_types::{DataFormat, DeploymentStatus, EnvValue, ExitOutcome, Span, Specification};
 
 use crate::rollouts::{create_ready, make_ready, remove_stopped, wanted};
 use crate::world::{World, gated, job, worker};
@@ -55,7 +55,7 @@ fn a_rollback_keeps_the_replicas_of_any_valid_specification() {
 
 #[test]
 fn a_rollback_after_a_failed_update_has_nothing_to_undo() {
-    for version in [ClusterVersion(4), ring_state::SUPPORTED_VERSION] {
+    for version in [DataFormat(4), ring_state::SUPPORTED_VERSION] {
         let mut world = World::of_release(version);
         world.node("n0", 4000, 8000, &[]);
         world.create(gated("w", 1, "v1"));
@@ -64,7 +64,7 @@ fn a_rollback_after_a_failed_update_has_nothing_to_undo() {
         let failed = world.create(gated("w", 1, "broken"));
         world.run_for(125);
         assert!(world.deployment(failed).has_failed_rollout());
-        if version > ClusterVersion(4) {
+        if version > DataFormat(4) {
             let refused = world.restart_or_rollback(second, Command::RollbackDeployment).unwrap_err().to_string();
             assert!(refused.contains("has nothing to undo") && refused.contains(&failed.to_string()), "{refused}");
             world.delete(failed);
@@ -76,7 +76,7 @@ fn a_rollback_after_a_failed_update_has_nothing_to_undo() {
 
 #[test]
 fn the_old_manifest_deletes_a_failed_update() {
-    for version in [ClusterVersion(4), ring_state::SUPPORTED_VERSION] {
+    for version in [DataFormat(4), ring_state::SUPPORTED_VERSION] {
         let mut world = World::of_release(version);
         world.node("n0", 4000, 8000, &[]);
         let old = world.create(gated("w", 1, "v1"));
@@ -85,7 +85,7 @@ fn the_old_manifest_deletes_a_failed_update() {
         world.run_for(125);
         let reverted = world.change(gated("w", 1, "v1"), false);
         assert_eq!((reverted.id, reverted.outcome), (old, Done::Unchanged));
-        assert_eq!(world.state.deployment(failed).is_some_and(|d| !d.deleting), version == ClusterVersion(4));
+        assert_eq!(world.state.deployment(failed).is_some_and(|d| !d.deleting), version == DataFormat(4));
     }
 }
 
@@ -152,7 +152,7 @@ fn a_job_runs_again_when_it_has_ended() {
     world.settle();
     assert_eq!(wanted(&world, again.id), 1);
 
-    let mut older = World::of_release(ClusterVersion(3));
+    let mut older = World::of_release(DataFormat(3));
     let id = older.create(job("j"));
     let refused = older.restart_or_rollback(id, Command::RestartDeployment).unwrap_err();
     assert_eq!(refused.code, RefusalCode::Invalid);

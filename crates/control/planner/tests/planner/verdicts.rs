@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ring_state::{ApplyDeployment, Cause, Command, DeploymentChange, InstanceReport, Phase, Reply};
 use ring_types::{
-    CheckAction, ClusterVersion, DependencySpec, DeploymentId, ExitOutcome, ExitStatus, Goal, Health, InstanceId, InstanceState,
+    CheckAction, DataFormat, DependencySpec, DeploymentId, ExitOutcome, ExitStatus, Goal, Health, InstanceId, InstanceState,
     Obstacle, Prerequisite, PullProgress, Span, Specification, StartFailure,
 };
 
@@ -197,7 +197,7 @@ fn a_rerun_keeps_the_order_of_the_jobs() {
 #[test]
 fn a_replaced_job_runs_to_its_end_unless_the_apply_is_forced() {
     for (level, force, continues) in [(6, false, true), (6, true, false), (5, false, false)] {
-        let mut world = World::of_release(ClusterVersion(level));
+        let mut world = World::of_release(DataFormat(level));
         world.node("n0", 4000, 8000, &[]);
         let first = started(&mut world, job("migrate"));
         let second = world.change(Specification { image: "v2".to_owned(), ..job("migrate") }, force).id;
@@ -210,7 +210,7 @@ fn a_replaced_job_runs_to_its_end_unless_the_apply_is_forced() {
 
 #[test]
 fn a_job_that_has_ended_before_the_upgrade_keeps_its_row() {
-    let mut world = World::of_release(ClusterVersion(5));
+    let mut world = World::of_release(DataFormat(5));
     world.node("n0", 4000, 8000, &[]);
     let web = started(&mut world, worker("web", 1));
     let done = started(&mut world, job("migrate"));
@@ -218,7 +218,7 @@ fn a_job_that_has_ended_before_the_upgrade_keeps_its_row() {
     wait(&mut world, 10);
     let before = world.deployment(done);
     assert_eq!(world.deployment(web).verdict(), None);
-    world.apply(Command::RaiseLevel { level: ClusterVersion(6) });
+    world.apply(Command::RaiseLevel { level: DataFormat(6) });
     world.settle();
     assert_eq!((verdict(&world, web), world.deployment(done)), (DONE, before));
 }
@@ -265,7 +265,7 @@ fn the_obstacle_of_a_start_decides_and_only_older_agents_need_its_text() {
         (None, "restore it, or start with --empty", (Phase::NeedsUser, Some(Cause::DataMissing))),
     ];
     for (obstacle, message, expected) in cases {
-        let mut world = World::with_agents(1, ClusterVersion(6));
+        let mut world = World::with_agents(1, DataFormat(6));
         let id = world.create(worker("db", 1));
         world.settle();
         let instance = world.live(id).remove(0);
@@ -285,7 +285,7 @@ fn the_obstacle_of_a_start_decides_and_only_older_agents_need_its_text() {
 
 #[test]
 fn a_pull_shows_its_progress_until_the_start() {
-    let mut world = World::with_agents(1, ClusterVersion(6));
+    let mut world = World::with_agents(1, DataFormat(6));
     let id = world.create(worker("web", 1));
     world.settle();
     let instance = world.live(id)[0].id;

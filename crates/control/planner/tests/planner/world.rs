@@ -9,7 +9,7 @@ use ring_state::{
     Refusal, ReplaceDeployment, Reply, SUPPORTED_VERSION, State,
 };
 use ring_types::{
-    CheckAction, CheckSpec, ClusterVersion, Cpu, DeploymentId, ExitOutcome, ExitStatus, FailingCheck, Goal, Health, InstanceId,
+    CheckAction, CheckSpec, Cpu, DataFormat, DeploymentId, ExitOutcome, ExitStatus, FailingCheck, Goal, Health, InstanceId,
     InstanceState, Kind, Memory, Name, NodeCapacity, NodeId, NodeInfo, NodeStatus, Probe, RequestId, Revision, RuntimeKind,
     RuntimeReport, Span, Specification, StartFailure, StopCause, Timestamp,
 };
@@ -24,7 +24,7 @@ pub(crate) struct World {
     pub(crate) leading_since: Timestamp,
     pub(crate) suppression: LossSuppression,
     /// The version of newly registered agents.
-    pub(crate) agents: ClusterVersion,
+    pub(crate) agents: DataFormat,
     ids: Ids,
     next_id: u128,
 }
@@ -84,12 +84,12 @@ pub(crate) fn needs(mut spec: Specification, cpu: u64, memory: u64) -> Specifica
 impl World {
     pub(crate) fn new() -> Self {
         let mut world = Self::of_release(SUPPORTED_VERSION);
-        world.agents = ClusterVersion(3);
+        world.agents = DataFormat(3);
         world
     }
 
     /// Creates a cluster with this version, and with agents of the same release.
-    pub(crate) fn of_release(level: ClusterVersion) -> Self {
+    pub(crate) fn of_release(level: DataFormat) -> Self {
         let (state, now, leading_since) = (State::default(), Timestamp(1_000_000), Timestamp(0));
         let mut world = Self {
             state,
@@ -105,7 +105,7 @@ impl World {
     }
 
     /// Creates a current cluster with nodes whose agents have this version.
-    pub(crate) fn with_agents(count: u32, agents: ClusterVersion) -> Self {
+    pub(crate) fn with_agents(count: u32, agents: DataFormat) -> Self {
         let mut world = Self { agents, ..Self::new() };
         for n in 0..count {
             world.node(&format!("n{n}"), 4000, 8000, &[]);
@@ -115,7 +115,7 @@ impl World {
 
     /// Creates a cluster with nodes `n0`, `n1` and so on. Each has 4 processors, 8000 bytes and Docker.
     pub(crate) fn with_nodes(count: u32) -> Self {
-        Self::with_agents(count, ClusterVersion(3))
+        Self::with_agents(count, DataFormat(3))
     }
 
     pub(crate) fn apply(&mut self, command: Command) -> Reply {

@@ -51,7 +51,7 @@ fn hide(text: &str, is_visible: impl Fn(&Name) -> bool) -> String {
 #[cfg(test)]
 mod tests {
     use ring_state::{Refusal, RefusalReason};
-    use ring_types::ClusterVersion;
+    use ring_types::DataFormat;
 
     use super::*;
 
@@ -60,7 +60,7 @@ mod tests {
         let argument = |name: &str| if name == "owner" { "other/hidden" } else { "own/web" }.to_owned();
         let mut checked = 0;
         for reason in RefusalReason::examples(&argument) {
-            for version in [ClusterVersion(4), ClusterVersion::NEWEST] {
+            for version in [DataFormat(4), DataFormat::NEWEST] {
                 let text = Refusal::stored(reason.clone(), version).to_string();
                 checked += usize::from(text.contains("hidden"));
                 let shown = hide(&text, |namespace| namespace.as_str() == "own");

@@ -6,7 +6,7 @@ use ring_dispatcher::{PeerAuthorizer, control_addresses};
 use ring_proto::cluster::v1::join_service_server::JoinService;
 use ring_proto::cluster::v1::{JoinReply, JoinRequest, JoinRole};
 use ring_state::State;
-use ring_types::{ClusterId, ClusterVersion, Name};
+use ring_types::{ClusterId, DataFormat, Name};
 use tonic::{Request, Response, Status};
 
 use super::host_enroller::{Applicant, EnrolError, HostEnroller, parse_ip};
@@ -62,7 +62,7 @@ impl JoinApi {
         applicant: &Applicant,
         replacement: Option<Replacement>,
     ) -> Result<JoinReply, EnrolError> {
-        let (level, supported) = (self.enroller.state().await?.cluster_version(), ClusterVersion::of(join.level));
+        let (level, supported) = (self.enroller.state().await?.cluster_version(), DataFormat::of(join.level));
         if supported < level {
             return Err(EnrolError::Invalid(format!(
                 "the cluster is at level {level}, but the release on this host supports only level {supported}: install the release \

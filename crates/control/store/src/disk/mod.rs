@@ -20,7 +20,7 @@ use prost::Message;
 use ring_proto::raft::v1 as wire;
 use ring_proto::rows;
 use ring_state::{Row, RowKey, SUPPORTED_VERSION, State, Table};
-use ring_types::{ClusterVersion, Revision};
+use ring_types::{DataFormat, Revision};
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBRecoveryMode, DEFAULT_COLUMN_FAMILY_NAME, ErrorKind,
     IteratorMode, LogLevel, Options, WriteBatch,
@@ -213,7 +213,7 @@ impl Disk {
     }
 
     /// Rejects a cluster version that this release does not support.
-    pub(crate) fn check_version(&self, level: ClusterVersion) -> Result<(), StoreError> {
+    pub(crate) fn check_version(&self, level: DataFormat) -> Result<(), StoreError> {
         check_supported(level, self.dir.root())
     }
 
@@ -280,7 +280,7 @@ impl Disk {
 }
 
 /// Rejects the data of a directory if this release does not support its cluster version.
-pub(crate) fn check_supported(level: ClusterVersion, dir: &Path) -> Result<(), StoreError> {
+pub(crate) fn check_supported(level: DataFormat, dir: &Path) -> Result<(), StoreError> {
     let newer = || StoreError::UnsupportedVersion { path: dir.to_owned(), level, supported: SUPPORTED_VERSION };
     if level > SUPPORTED_VERSION { Err(newer()) } else { Ok(()) }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use ring_types::{ClusterVersion, Feature};
+use ring_types::{DataFormat, Feature};
 
 use crate::raft::replica::{Replica, quorum_ack_age};
 
@@ -27,7 +27,7 @@ impl Replica {
             }
             let reply = self.peers.ping(id, &membership.get_node(&id)?.address, REPLY_TIME).await?;
             // An older member would seem to have no leader.
-            Some((id, reply.voter.filter(|_| ClusterVersion::of(reply.level).has(Feature::SessionAdmission))?.leader))
+            Some((id, reply.voter.filter(|_| DataFormat::of(reply.level).has(Feature::SessionAdmission))?.leader))
         };
         let voters: Vec<u64> = membership.voter_ids().collect();
         let answers: Vec<_> = join_all(voters.iter().map(|id| ask(*id))).await.into_iter().flatten().collect();

@@ -7,7 +7,7 @@ use ring_proto::Wire;
 use ring_proto::raft::v1 as wire;
 use ring_proto::raft::v1::refused::Reason;
 use ring_state::{Command, Entry, Refusal, Reply};
-use ring_types::{ClusterVersion, RequestId, Revision, Timestamp};
+use ring_types::{DataFormat, RequestId, Revision, Timestamp};
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 use uuid::Uuid;
@@ -50,7 +50,7 @@ impl Replica {
 
     /// Rejects a command that requires a higher cluster version. This member has to check it, because an older leader cannot.
     async fn check_version(&self, command: &Command) -> Option<Refusal> {
-        if command.required_version() == ClusterVersion::FIRST {
+        if command.required_version() == DataFormat::FIRST {
             return None;
         }
         self.view.state().check_version(command)?;

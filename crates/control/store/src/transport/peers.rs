@@ -9,7 +9,7 @@ use futures::future::join_all;
 use ring_proto::raft::v1 as wire;
 use ring_proto::raft::v1::raft_service_client::RaftServiceClient;
 use ring_state::SUPPORTED_VERSION;
-use ring_types::{ClusterId, ClusterIncarnation, ClusterVersion, MemberId};
+use ring_types::{ClusterId, ClusterIncarnation, DataFormat, MemberId};
 use tokio::time::timeout;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
@@ -189,7 +189,7 @@ impl Peers {
             let speaks = if *id == self.me.0 {
                 Some(SUPPORTED_VERSION)
             } else {
-                self.ping(*id, &peer.address, PING).await.map(|reply| ClusterVersion::of(reply.level))
+                self.ping(*id, &peer.address, PING).await.map(|reply| DataFormat::of(reply.level))
             };
             MemberVersion { id: MemberId(*id), name: peer.name.clone(), supported: speaks }
         });

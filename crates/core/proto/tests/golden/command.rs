@@ -9,7 +9,7 @@ use ring_state::{
     Rebalance, Rekey, RekeyedValue, ReplaceDeployment, Role, RolloutPhase, SealedValue, TokenRotation, TokenUse, UserUpdate,
 };
 use ring_types::{
-    ClusterVersion, Condition, DeploymentStatus, Epoch, ExitOutcome, Goal, InstanceState, KeyId, MemberId, NodeInfo, NodeStatus,
+    Condition, DataFormat, DeploymentStatus, Epoch, ExitOutcome, Goal, InstanceState, KeyId, MemberId, NodeInfo, NodeStatus,
     Revision, SecurityLevel, Span, Specification, StartFailure, StopCause, UnknownExit, VolumeDriver,
 };
 
@@ -58,7 +58,7 @@ fn deployments() -> Vec<Command> {
             api_address: "10.0.0.1:3030".to_owned(),
             admin: USER,
             admin_password_hash: "$argon2id$x".to_owned(),
-            level: ClusterVersion::FIRST,
+            level: DataFormat::FIRST,
         }),
         Command::Apply {
             namespaces: vec![name("shop"), name("tools")],
@@ -206,7 +206,7 @@ pub(crate) fn bootstrap_with_key() -> Command {
 
 /// The creation of a cluster with a stored cluster version.
 pub(crate) fn bootstrap_at_level() -> Command {
-    bootstrap(|plain| Bootstrap { level: ClusterVersion(2), ..plain })
+    bootstrap(|plain| Bootstrap { level: DataFormat(2), ..plain })
 }
 
 fn bootstrap(change: impl Fn(Bootstrap) -> Bootstrap) -> Command {
@@ -225,7 +225,7 @@ pub(crate) fn cut_off() -> [(&'static str, Command); 5] {
     let apply = Command::apply_deployments(deployments);
     let (node, epoch, status) = (NODE, Epoch(5), NodeStatus::Lost);
     let change = NodeChange { node, epoch, status, held: false, silent_since: Some(AT) };
-    let info = NodeInfo { level: ClusterVersion(2), ..crate::object::info() };
+    let info = NodeInfo { level: DataFormat(2), ..crate::object::info() };
     let report = InstanceReport {
         started_at: Some(AT),
         exit: Some(crate::object::exit(ExitOutcome::Signal { signal: 15, oom_killed: false })),
@@ -353,7 +353,7 @@ fn nodes() -> Vec<Command> {
         Command::Rebalance(Rebalance { moves: vec![MigrationRequest { instance: INSTANCE, to: NODE }], within: Span(60_000) }),
         Command::Claim { node: NODE, epoch: Epoch(5), instances: vec![INSTANCE] },
         Command::Report { node: NODE, epoch: None, reports: reports() },
-        Command::RaiseLevel { level: ClusterVersion(2) },
+        Command::RaiseLevel { level: DataFormat(2) },
     ]
 }
 

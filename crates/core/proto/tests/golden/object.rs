@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use ring_state::{
     Account, ApiToken, AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, CaPhase, CaRotation, Clock, ClusterMeta,
-    ClusterVersionRow, Config, DataKey, Deployment, Drain, Event, EventKind, EventLevel, Explanation, Instance, JoinRole,
-    JoinToken, Member, MemberState, Migration, Namespace, Node, PastRequest, PlacementFailure, PreviousVersion, RegistryPassword,
+    Config, DataKey, Deployment, Drain, Event, EventKind, EventLevel, Explanation, FormatRow, Instance, JoinRole, JoinToken,
+    Member, MemberState, Migration, Namespace, Node, PastRequest, PlacementFailure, PreviousVersion, RegistryPassword,
     RejectedNodes, RejectionReason, Reply, Role, Rollout, RolloutPhase, Row, Scale, Secret, Volume,
 };
 use ring_types::{
-    ClusterVersion, Condition, Cpu, DeploymentStatus, Epoch, ExitOutcome, ExitStatus, FailingCheck, Generation, Goal, Health,
+    Condition, Cpu, DataFormat, DeploymentStatus, Epoch, ExitOutcome, ExitStatus, FailingCheck, Generation, Goal, Health,
     InstanceState, KeyId, MemberId, Memory, NodeCapacity, NodeInfo, NodeStatus, Revision, RuntimeKind, RuntimeReport,
     SecurityLevel, Span, StartFailure, StopCause, UnknownExit,
 };
@@ -191,7 +191,7 @@ pub(crate) fn rotations() -> Vec<Row> {
             nodes: vec![NODE],
             version,
         })),
-        Row::Level(ClusterVersionRow { level: ClusterVersion(2) }),
+        Row::Level(FormatRow { level: DataFormat(2) }),
         Row::DataKey(Arc::new(DataKey { id: KeyId(2), sealed: vec![6; 60], created_at, settled: true, version })),
     ]
 }
@@ -358,7 +358,7 @@ pub(crate) fn node() -> Node {
 
 /// A node without heartbeats whose agent reported its version, and a deployment that no agent supports.
 pub(crate) fn cut_off() -> [(&'static str, Row); 2] {
-    let info = NodeInfo { level: ClusterVersion(2), ..info() };
+    let info = NodeInfo { level: DataFormat(2), ..info() };
     let node = Node { info, silent_since: Some(AT), ..node() };
     let reasons = vec![RejectedNodes { reason: RejectionReason::AgentTooOld, nodes: 3 }];
     let waits = Deployment { placement_failure: Some(PlacementFailure { missing: 1, reasons }), ..deployment() };
@@ -421,7 +421,7 @@ pub(crate) fn info() -> NodeInfo {
         platform: "linux/x86_64".to_owned(),
         hostname: "n1.example".to_owned(),
         address: "10.0.0.9".to_owned(),
-        level: ClusterVersion::FIRST,
+        level: DataFormat::FIRST,
         gpus: Vec::new(),
         network: None,
         disk_pressure: false,

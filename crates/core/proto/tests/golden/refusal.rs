@@ -3,10 +3,10 @@
 use std::fmt::Write as _;
 
 use ring_state::{AuditRefusal, Explanation, Refusal, RefusalReason, Reply};
-use ring_types::ClusterVersion;
+use ring_types::DataFormat;
 
 fn in_use() -> Refusal {
-    Refusal::stored(RefusalReason::SecretInUse { secret: "shop/password".to_owned(), user: "web".to_owned() }, ClusterVersion(5))
+    Refusal::stored(RefusalReason::SecretInUse { secret: "shop/password".to_owned(), user: "web".to_owned() }, DataFormat(5))
 }
 
 pub(crate) fn reply() -> Reply {
@@ -37,7 +37,7 @@ pub(crate) fn reasons() -> String {
     let mut lines = String::new();
     for reason in plain.chain(computed) {
         let (number, arguments) = reason.to_parts();
-        let Refusal { code, explanation } = Refusal::stored(reason, ClusterVersion(4));
+        let Refusal { code, explanation } = Refusal::stored(reason, DataFormat(4));
         let text = if let Explanation::Text(text) = &explanation { text } else { "(needs version 5)" };
         writeln!(lines, "{number} {code:?} [{}] {text}", arguments.join(" ")).unwrap();
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ring_types::ingress::IngressSettings;
 use ring_types::{
-    ClusterIncarnation, ClusterVersion, Epoch, Feature, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, RequestId,
+    ClusterIncarnation, DataFormat, Epoch, Feature, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, RequestId,
     SubjectKind, TimelineKind, Timestamp,
 };
 
@@ -12,8 +12,8 @@ use super::timeline::Happening;
 use super::{CommandResult, Tx};
 use crate::commands::refusal::reason;
 use crate::{
-    Bootstrap, ClusterMeta, ClusterVersionRow, Drain, EnrolMember, EnrolNode, EventLevel, JoinRole, JoinToken, Member,
-    MemberState, Node, NodeChange, NodeHost, NodeUpdate, RefusalReason, Remains, Reply, Role, Row, RowKey, Subject, Table,
+    Bootstrap, ClusterMeta, Drain, EnrolMember, EnrolNode, EventLevel, FormatRow, JoinRole, JoinToken, Member, MemberState, Node,
+    NodeChange, NodeHost, NodeUpdate, RefusalReason, Remains, Reply, Role, Row, RowKey, Subject, Table,
 };
 
 impl Tx<'_> {
@@ -58,10 +58,10 @@ impl Tx<'_> {
         Ok(Reply::Done)
     }
 
-    pub(super) fn raise_level(&mut self, level: ClusterVersion) -> CommandResult {
+    pub(super) fn raise_level(&mut self, level: DataFormat) -> CommandResult {
         if level > self.state.cluster_version() {
             let protected_data = self.state.protects_data();
-            self.put(Row::Level(ClusterVersionRow { level }));
+            self.put(Row::Level(FormatRow { level }));
             if self.state.protects_data() && !protected_data {
                 self.adopt_existing_data();
             }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ring_types::{ClusterVersion, Epoch, EventFilter, ExitOutcome, Feature, HookKind, NodeInfo, UnknownExit};
+use ring_types::{DataFormat, Epoch, EventFilter, ExitOutcome, Feature, HookKind, NodeInfo, UnknownExit};
 
 use crate::RejectionReason::{Data, Disk, Kept, Network, NodeLimit, Writer};
 use crate::{
@@ -11,13 +11,13 @@ use crate::{
 };
 
 /// The cluster version that this release supports.
-pub const SUPPORTED_VERSION: ClusterVersion = ClusterVersion::NEWEST;
+pub const SUPPORTED_VERSION: DataFormat = DataFormat::NEWEST;
 
 /// The row with the cluster version. It exists from version 2 on. Releases that support only version 1 do not know the table, so
 /// they reject data that they cannot read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ClusterVersionRow {
-    pub level: ClusterVersion,
+pub struct FormatRow {
+    pub level: DataFormat,
 }
 
 impl Command {
@@ -27,8 +27,8 @@ impl Command {
     }
 
     /// The lowest cluster version at which a control node may propose the command.
-    pub fn required_version(&self) -> ClusterVersion {
-        ClusterVersion::required_for(self.required_feature())
+    pub fn required_version(&self) -> DataFormat {
+        DataFormat::required_for(self.required_feature())
     }
 }
 
@@ -89,7 +89,7 @@ pub(crate) fn of_agent(info: &NodeInfo) -> Option<Feature> {
         (info.network.is_some(), Feature::Network),
         (!info.gpus.is_empty(), Feature::NodeGpus),
         // The first version is not encoded, so only a later one is a new field.
-        (info.level > ClusterVersion::FIRST, Feature::AgentVersion),
+        (info.level > DataFormat::FIRST, Feature::AgentVersion),
     ]))
 }
 
@@ -159,7 +159,7 @@ impl Action {
 }
 
 impl State {
-    pub fn cluster_version(&self) -> ClusterVersion {
+    pub fn cluster_version(&self) -> DataFormat {
         self.level
     }
 

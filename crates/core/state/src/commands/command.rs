@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ring_types::network::AddressPlan;
 use ring_types::{
-    ClusterId, ClusterVersion, ConfigId, DeploymentId, Epoch, InstanceId, JoinTokenId, KeyId, MemberId, Name, NodeId, NodeInfo,
+    ClusterId, ConfigId, DataFormat, DeploymentId, Epoch, InstanceId, JoinTokenId, KeyId, MemberId, Name, NodeId, NodeInfo,
     RequestId, SecretId, SecurityLevel, Span, Specification, Timestamp, TokenId, UserId, VolumeId,
 };
 
@@ -271,7 +271,7 @@ pub enum Command {
     Rebalance(Rebalance),
     /// Raises the cluster version. All control nodes support the formats of this version. It never decreases.
     RaiseLevel {
-        level: ClusterVersion,
+        level: DataFormat,
     },
     /// Removes a node permanently. Its instances count as lost.
     RemoveNode {
@@ -389,7 +389,7 @@ pub struct Bootstrap {
     /// Password hash, argon2id as PHC string.
     pub admin_password_hash: String,
     /// The initial cluster version, which is the version that the creating release supports.
-    pub level: ClusterVersion,
+    pub level: DataFormat,
 }
 
 /// One config of a manifest.

@@ -5,7 +5,7 @@ mod reasons;
 
 use std::fmt;
 
-use ring_types::{ClusterVersion, Feature, Name, Specification};
+use ring_types::{DataFormat, Feature, Name, Specification};
 
 pub use self::reasons::RefusalReason;
 use crate::Table;
@@ -96,7 +96,7 @@ impl Refusal {
     }
 
     /// The form of a rejection that all control nodes of a cluster with this version store.
-    pub fn stored(reason: RefusalReason, version: ClusterVersion) -> Self {
+    pub fn stored(reason: RefusalReason, version: DataFormat) -> Self {
         let code = reason.code();
         let text = if version.has(Feature::RefusalReasons) { None } else { released_text(&reason) };
         Self { code, explanation: text.map_or_else(|| Explanation::Reason(Box::new(reason)), Explanation::Text) }

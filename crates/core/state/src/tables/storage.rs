@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
-use ring_types::{ClusterVersion, Name};
+use ring_types::{DataFormat, Name};
 
-use crate::{Clock, ClusterVersionRow, State};
+use crate::{Clock, FormatRow, State};
 
 pub(crate) trait Storage {
     type Key;
@@ -201,23 +201,23 @@ impl Storage for Clock {
 }
 
 /// The first version has no row, because its releases reject data with this table.
-impl Storage for ClusterVersion {
+impl Storage for DataFormat {
     type Key = ();
-    type Row = ClusterVersionRow;
+    type Row = FormatRow;
 
-    fn row(&self, (): &()) -> Option<ClusterVersionRow> {
-        (*self > Self::FIRST).then_some(ClusterVersionRow { level: *self })
+    fn row(&self, (): &()) -> Option<FormatRow> {
+        (*self > Self::FIRST).then_some(FormatRow { level: *self })
     }
 
-    fn rows(&self) -> impl Iterator<Item = ClusterVersionRow> {
+    fn rows(&self) -> impl Iterator<Item = FormatRow> {
         self.row(&()).into_iter()
     }
 
-    fn put(&mut self, (): &(), row: ClusterVersionRow) -> Option<ClusterVersionRow> {
+    fn put(&mut self, (): &(), row: FormatRow) -> Option<FormatRow> {
         std::mem::replace(self, row.level).row(&())
     }
 
-    fn delete(&mut self, (): &()) -> Option<ClusterVersionRow> {
+    fn delete(&mut self, (): &()) -> Option<FormatRow> {
         std::mem::take(self).row(&())
     }
 }

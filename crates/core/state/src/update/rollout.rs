@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use ring_types::{
-    ClusterVersion, DeploymentId, Feature, Goal, InstanceState, Kind, Name, NetworkMode, NodeId, NodeStatus, Permission, Span,
+    DataFormat, DeploymentId, Feature, Goal, InstanceState, Kind, Name, NetworkMode, NodeId, NodeStatus, Permission, Span,
     Specification, Timestamp, VolumeKind,
 };
 
@@ -91,7 +91,7 @@ pub fn parent_replicas(parent: u32, child: u32, ready: u32) -> u32 {
 
 /// Whether several instances write to the same volume. From [`PRIVATE_UNNAMED_VOLUMES`] on, volumes without a name do not count,
 /// because each instance has its own.
-fn writes_shared_volume(spec: &Specification, level: ClusterVersion) -> bool {
+fn writes_shared_volume(spec: &Specification, level: DataFormat) -> bool {
     spec.volumes.iter().any(|volume| {
         let shared = !level.has(Feature::PrivateUnnamedVolumes) || !volume.source.is_empty();
         volume.kind == VolumeKind::Volume && volume.permission == Permission::ReadWrite && shared && !volume.per_replica

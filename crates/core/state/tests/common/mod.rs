@@ -9,7 +9,7 @@ use ring_state::{
     JoinToken, NodeChange, Reply, State,
 };
 use ring_types::{
-    ClusterId, ClusterVersion, Cpu, DeploymentId, Epoch, ExitStatus, InstanceId, InstanceState, JoinTokenId, Kind, Memory, Name,
+    ClusterId, Cpu, DataFormat, DeploymentId, Epoch, ExitStatus, InstanceId, InstanceState, JoinTokenId, Kind, Memory, Name,
     NodeCapacity, NodeId, NodeInfo, NodeStatus, RequestId, Revision, RuntimeKind, RuntimeReport, Specification, Timestamp,
     UserId,
 };
@@ -66,7 +66,7 @@ impl World {
         Self::at_version(ring_state::SUPPORTED_VERSION)
     }
 
-    pub fn at_version(level: ClusterVersion) -> Self {
+    pub fn at_version(level: DataFormat) -> Self {
         let mut world = Self { state: State::default(), now: 1_000, index: 0, last: None };
         let reply = world.run(Command::Bootstrap(Bootstrap {
             cluster: ClusterId(Uuid::from_u128(9)),

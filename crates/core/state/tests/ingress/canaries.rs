@@ -5,7 +5,7 @@ use ring_state::{Action, CanaryStep, Command, IngressSnapshot, Reply, RolloutPha
 use ring_types::ingress::{IngressView, RouteDefinition, ServedRoute};
 use ring_types::network::NetworkView;
 use ring_types::{
-    CanaryPolicy, ClusterVersion, ExitOutcome, InstanceState, NodeInfo, Span, Specification, UpdateParallelism, UpdatePolicy,
+    CanaryPolicy, DataFormat, ExitOutcome, InstanceState, NodeInfo, Span, Specification, UpdateParallelism, UpdatePolicy,
 };
 
 use super::{assert_rejected, cluster, end_rollout, manifest, route, start, view, web};
@@ -71,7 +71,7 @@ fn exit(world: &mut World, n: u128) {
 
 fn downgrade_ingress(world: &mut World) {
     let known = world.state.node(node_id(1)).unwrap().clone();
-    let info = NodeInfo { level: ClusterVersion(4), ..known.info.clone() };
+    let info = NodeInfo { level: DataFormat(4), ..known.info.clone() };
     world.run(Command::RegisterNode { node: known.id, boot: known.boot, info });
 }
 

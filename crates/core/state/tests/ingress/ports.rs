@@ -1,7 +1,7 @@
 //! The ports that TCP routes may use.
 
-use ring_state::{ClusterVersionRow, Row};
-use ring_types::{ClusterVersion, Port, Protocol};
+use ring_state::{FormatRow, Row};
+use ring_types::{DataFormat, Port, Protocol};
 
 use super::*;
 
@@ -101,7 +101,7 @@ fn a_rollback_takes_no_port_that_the_deployment_has_given_up() {
 #[test]
 fn routes_of_an_older_cluster_keep_working_and_can_be_updated() {
     let mut world = with_defaults();
-    let version_4 = |row| if let Row::Level(_) = row { Row::Level(ClusterVersionRow { level: ClusterVersion(4) }) } else { row };
+    let version_4 = |row| if let Row::Level(_) = row { Row::Level(FormatRow { level: DataFormat(4) }) } else { row };
     world.state = State::from_rows(world.state.revision(), world.state.rows().map(version_4)).unwrap();
     let specs = [publishing("a", 5432, Protocol::Tcp), routing("b", 5432), routing("c", 22)];
     assert!(matches!(world.run(manifest(1, specs.to_vec())), Reply::Deployments(_)));

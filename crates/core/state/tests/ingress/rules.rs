@@ -2,7 +2,7 @@
 
 use ring_state::{Action, Command, IngressCommand, Reply, RolloutPhase, SUPPORTED_VERSION};
 use ring_types::ingress::{BackendTls, IngressSettings, RouteDefinition, RouteRules, RouteTls, ServedRoute};
-use ring_types::{ClusterVersion, Goal, NodeInfo, StopCause};
+use ring_types::{DataFormat, Goal, NodeInfo, StopCause};
 
 use super::{assert_problem, assert_rejected, cluster, end_rollout, ingress, manifest, role, route, start, view, web};
 use crate::common::{World, instance_id, node_id};
@@ -22,7 +22,7 @@ fn access(world: &World) -> (usize, Vec<String>) {
     (rules.allow.len(), rules.logins.into_iter().map(|logins| logins.secret).collect())
 }
 
-fn set_level(world: &mut World, node: u128, level: ClusterVersion) {
+fn set_level(world: &mut World, node: u128, level: DataFormat) {
     let known = world.state.node(node_id(node)).unwrap().clone();
     world.run(Command::RegisterNode { node: known.id, boot: known.boot, info: NodeInfo { level, ..known.info.clone() } });
 }
@@ -59,9 +59,9 @@ fn an_older_ingress_node_blocks_new_rules_and_gets_no_target_of_existing_ones() 
     let redirect = RouteDefinition { redirect: Some("https://b.test".into()), ..guarded("192.0.2.0/24", "users") };
     for definition in [guarded("192.0.2.0/24", "users"), encrypted, redirect] {
         let mut world = cluster();
-        set_level(&mut world, 3, ClusterVersion(4));
+        set_level(&mut world, 3, DataFormat(4));
         let apply = |n| manifest(n, vec![web("a", "web", vec![definition.clone()])]);
-        assert_eq!(apply(1).required_version(), ClusterVersion(5));
+        assert_eq!(apply(1).required_version(), DataFormat(5));
         role(&mut world, 3, true);
         assert_rejected(world.run(apply(1)), "routes[0]: ingress node 'n3' is too old");
         role(&mut world, 3, false);
@@ -71,7 +71,7 @@ fn an_older_ingress_node_blocks_new_rules_and_gets_no_target_of_existing_ones() 
         assert!(has_target(served(&world, 1)));
 
         let before = world.state.ingress_snapshot(node_id(1));
-        set_level(&mut world, 1, ClusterVersion(4));
+        set_level(&mut world, 1, DataFormat(4));
         assert!(!has_target(served(&world, 1)));
         assert!(world.state.ingress_snapshot(node_id(1)).changes_since(&before).is_some());
         assert!(matches!(world.run(apply(2)), Reply::Deployments(_)), "an unchanged manifest stays valid");

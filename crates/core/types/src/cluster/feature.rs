@@ -1,12 +1,12 @@
 //! The features that need a cluster version. No other file of the product contains a version number.
 
 use crate::ingress::RouteDefinition;
-use crate::{BackupMode, ClusterVersion, MountSpec, Prerequisite, Probe, RestartOn, Specification};
+use crate::{BackupMode, DataFormat, MountSpec, Prerequisite, Probe, RestartOn, Specification};
 
 /// Declares [`Feature`]. A row is `Variant = "name in error messages";`, in the block of its cluster version.
 macro_rules! features {
     ($($version:literal { $($(#[$doc:meta])* $feature:ident = $name:literal;)* })*) => {
-        /// Something that older releases cannot read, or compute differently. Code asks [`ClusterVersion::has`] before it uses one.
+        /// Something that older releases cannot read, or compute differently. Code asks [`DataFormat::has`] before it uses one.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[non_exhaustive]
         pub enum Feature {
@@ -18,9 +18,9 @@ macro_rules! features {
             pub const ALL: &'static [Self] = &[$($(Self::$feature,)*)*];
 
             /// The first cluster version with the feature.
-            pub const fn version(self) -> ClusterVersion {
+            pub const fn version(self) -> DataFormat {
                 match self {
-                    $($(Self::$feature)|* => ClusterVersion($version),)*
+                    $($(Self::$feature)|* => DataFormat($version),)*
                 }
             }
 
@@ -210,7 +210,7 @@ impl Feature {
     }
 }
 
-impl ClusterVersion {
+impl DataFormat {
     /// The version of the newest feature that this release knows.
     pub const NEWEST: Self = Feature::ALL[Feature::ALL.len() - 1].version();
 
@@ -358,20 +358,20 @@ mod tests {
     #[test]
     fn the_features_are_ordered_by_version() {
         assert!(Feature::ALL.is_sorted_by_key(|feature| feature.version()));
-        assert!(Feature::ALL.iter().all(|feature| ClusterVersion::NEWEST.has(*feature) && !ClusterVersion::FIRST.has(*feature)));
+        assert!(Feature::ALL.iter().all(|feature| DataFormat::NEWEST.has(*feature) && !DataFormat::FIRST.has(*feature)));
     }
 
     #[test]
     fn a_specification_requires_the_version_of_its_newest_feature() {
         let name = Name::new("web").unwrap();
         let mut spec = Specification::new(name.clone(), name, Kind::Job, RuntimeKind::Docker, "web");
-        assert_eq!(ClusterVersion::required_for(spec.features()), ClusterVersion::FIRST);
+        assert_eq!(DataFormat::required_for(spec.features()), DataFormat::FIRST);
         spec.stop_on_disconnect = Some(Span::seconds(30));
-        assert_eq!(ClusterVersion::required_for(spec.features()), ClusterVersion(2));
+        assert_eq!(DataFormat::required_for(spec.features()), DataFormat(2));
         spec.schedule = Some(Schedule::new("@daily"));
         spec.allow_from = vec!["*".to_owned()];
         assert_eq!(Feature::newest(spec.features()), Some(Feature::Schedules));
         spec.reschedule_with_data = true;
-        assert_eq!(ClusterVersion::required_for(spec.features()), ClusterVersion(5));
+        assert_eq!(DataFormat::required_for(spec.features()), DataFormat(5));
     }
 }

@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 
 use crate::network::NodeNetwork;
 use crate::outcome::status::words;
-use crate::{ClusterVersion, Cpu, Memory, RuntimeKind};
+use crate::{Cpu, DataFormat, Memory, RuntimeKind};
 
 /// The status of a node, as the cluster sees its heartbeats.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -67,7 +67,7 @@ pub struct NodeInfo {
     pub address: String,
     /// The newest cluster version that the agent supports. A value above 1 is stored from cluster version 2 on.
     #[serde(default)]
-    pub level: ClusterVersion,
+    pub level: DataFormat,
     /// Ids of the GPUs of the host. Requires cluster version 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gpus: Vec<String>,

@@ -8,7 +8,7 @@ use std::str::FromStr;
 use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
 
-use crate::{ClusterVersion, Feature, RuntimeKind};
+use crate::{DataFormat, Feature, RuntimeKind};
 
 /// The prefix length of a subnet. A subnet belongs to one namespace and one runtime on one node.
 pub const SUBNET_PREFIX: u8 = 27;
@@ -42,7 +42,7 @@ impl AddressPlan {
     pub const EARLIER_RANGES: [Ipv4Net; 3] = [network(10, 160, 12), network(10, 48, 12), network(10, 224, 12)];
 
     /// The ranges from which a cluster with this version selects.
-    pub fn default_ranges(version: ClusterVersion) -> [Ipv4Net; 3] {
+    pub fn default_ranges(version: DataFormat) -> [Ipv4Net; 3] {
         if version.has(Feature::SmallerNetworkRanges) { Self::DEFAULT_RANGES } else { Self::EARLIER_RANGES }
     }
 

@@ -10,7 +10,7 @@ use ring_runtime::{MountedFile, RegistryLogin, now};
 use ring_state::InstanceReport;
 use ring_types::image::ImageContents;
 use ring_types::{
-    ClusterVersion, DeploymentId, ExitOutcome, Feature, Generation, Goal, InstanceId, InstanceState, Name, Revision, Span,
+    DataFormat, DeploymentId, ExitOutcome, Feature, Generation, Goal, InstanceId, InstanceState, Name, Revision, Span,
     Specification,
 };
 
@@ -103,7 +103,7 @@ fn assignment(
 }
 
 /// Encodes a report for this cluster version. Versions below 4 do not support command errors, and those below 6 no causes.
-pub(super) fn report(report: &InstanceReport, level: ClusterVersion) -> ring_proto::state::v1::InstanceReport {
+pub(super) fn report(report: &InstanceReport, level: DataFormat) -> ring_proto::state::v1::InstanceReport {
     let mut report = report.clone();
     if let Some(exit) = report.exit.as_mut().filter(|_| !level.has(Feature::CommandError))
         && let ExitOutcome::CommandError { code, .. } = exit.outcome

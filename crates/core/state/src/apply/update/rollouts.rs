@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ring_types::{ClusterVersion, Condition, DeploymentId, DeploymentStatus, Feature, Goal, InstanceState, Kind, Specification};
+use ring_types::{Condition, DataFormat, DeploymentId, DeploymentStatus, Feature, Goal, InstanceState, Kind, Specification};
 
 use super::strategy::Pace;
 use crate::apply::deployments::ApplyOptions;
@@ -347,7 +347,7 @@ pub(in crate::apply) fn check_not_scheduled(job: &Deployment) -> Result<(), Refu
 }
 
 /// The specification with this number of replicas, if that is valid.
-pub(in crate::apply) fn with_replicas(spec: &Arc<Specification>, replicas: u32, level: ClusterVersion) -> Arc<Specification> {
+pub(in crate::apply) fn with_replicas(spec: &Arc<Specification>, replicas: u32, level: DataFormat) -> Arc<Specification> {
     let scaled = Specification { replicas, ..Specification::clone(spec) };
     // From cluster version 4 on, an accepted specification can violate an old rule of `validate`. So only additional violations
     // count.

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ring_types::{
-    ClusterId, ClusterIncarnation, ClusterVersion, ConfigId, DeploymentStatus, Epoch, Goal, InstanceId, InstanceState,
-    JoinTokenId, KeyId, Kind, NodeInfo, RequestId, Revision, RuntimeKind, Span, Specification, Timestamp, VolumeDriver,
+    ClusterId, ClusterIncarnation, ConfigId, DataFormat, DeploymentStatus, Epoch, Goal, InstanceId, InstanceState, JoinTokenId,
+    KeyId, Kind, NodeInfo, RequestId, Revision, RuntimeKind, Span, Specification, Timestamp, VolumeDriver,
 };
 use uuid::Uuid;
 
@@ -220,7 +220,7 @@ fn hosts() -> Vec<Case> {
     let (address, api_address) = (String::new(), String::new());
     let enrol_member =
         EnrolMember { token: JoinTokenId(ID), name: name("c2"), address: String::new(), api_address: String::new() };
-    let info = NodeInfo { level: ClusterVersion(3), ..NodeInfo::default() };
+    let info = NodeInfo { level: DataFormat(3), ..NodeInfo::default() };
     let moves = vec![MigrationRequest { instance: InstanceId(ID), to: node }];
     let drain = NodeUpdate { until_return: true, ..NodeUpdate::new(node) };
     let replace = crate::ReplaceNode { token: None, node, name: name("n1"), key: [0; 32], member: None, labels: BTreeMap::new() };
@@ -246,7 +246,7 @@ fn hosts() -> Vec<Case> {
         (Command::UpdateNode(NodeUpdate::new(node)), 1, Unchanged, Anytime, "node n1"),
         (Command::UpdateNode(drain), 2, Unchanged, Anytime, "node n1"),
         (Command::Rebalance(Rebalance { moves, within: Span(1) }), 1, Unchanged, Anytime, "instance to n1"),
-        (Command::RaiseLevel { level: ClusterVersion(2) }, 1, Unchanged, Anytime, ""),
+        (Command::RaiseLevel { level: DataFormat(2) }, 1, Unchanged, Anytime, ""),
         (Command::RemoveNode { node }, 1, Revoked, Anytime, "node n1"),
         (Command::Claim { node, epoch: Epoch(1), instances: Vec::new() }, 1, Unchanged, BeforeChange, ""),
         (Command::Report { node, epoch: None, reports: Vec::new() }, 1, Unchanged, BeforeChange, ""),
@@ -363,7 +363,7 @@ fn each_command_has_the_expected_properties() {
     for (command, version, access, rejection, objects) in &cases {
         let found = command.properties();
         assert_eq!(
-            (ClusterVersion::required_for(found.feature).0, found.access, found.rejection),
+            (DataFormat::required_for(found.feature).0, found.access, found.rejection),
             (*version, *access, *rejection),
             "{command:?}"
         );
@@ -454,19 +454,19 @@ fn the_newest_feature_decides_the_version() {
     let required = |command: &Command| (command.required_version(), command.required_feature().unwrap().name());
     let disconnect = |spec: &mut Specification| spec.stop_on_disconnect = Some(Span::seconds(30));
     let binary = |config: &mut ApplyConfig| drop(config.binary.insert("logo".to_owned(), vec![0xff]));
-    assert_eq!(required(&apply(|_, spec| disconnect(spec))), (ClusterVersion(2), "stop_on_disconnect"));
+    assert_eq!(required(&apply(|_, spec| disconnect(spec))), (DataFormat(2), "stop_on_disconnect"));
     let both = apply(|config, spec| {
         binary(config);
         disconnect(spec);
     });
-    assert_eq!(required(&both), (ClusterVersion(4), "a config with binary contents"));
+    assert_eq!(required(&both), (DataFormat(4), "a config with binary contents"));
     let report = |epoch, prepared| {
         let report = InstanceReport { prepared, cut_off: true, ..InstanceReport::new(InstanceId(ID), InstanceState::Preparing) };
         required(&Command::Report { node: NodeId(ID), epoch, reports: vec![report] })
     };
-    assert_eq!(report(None, false), (ClusterVersion(2), "a stop after a lost connection"));
-    assert_eq!(report(Some(Epoch(1)), false), (ClusterVersion(3), "a report with an epoch"));
-    assert_eq!(report(Some(Epoch(1)), true), (ClusterVersion(4), "a report about a prepared instance"));
+    assert_eq!(report(None, false), (DataFormat(2), "a stop after a lost connection"));
+    assert_eq!(report(Some(Epoch(1)), false), (DataFormat(3), "a report with an epoch"));
+    assert_eq!(report(Some(Epoch(1)), true), (DataFormat(4), "a report about a prepared instance"));
 }
 
 #[test]

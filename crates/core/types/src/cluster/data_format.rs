@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 /// up to its own. The version of a cluster never decreases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct ClusterVersion(pub u32);
+pub struct DataFormat(pub u32);
 
-impl ClusterVersion {
+impl DataFormat {
     /// The version of clusters that do not store one.
     pub const FIRST: Self = Self(1);
 
@@ -20,13 +20,13 @@ impl ClusterVersion {
     }
 }
 
-impl Default for ClusterVersion {
+impl Default for DataFormat {
     fn default() -> Self {
         Self::FIRST
     }
 }
 
-impl fmt::Display for ClusterVersion {
+impl fmt::Display for DataFormat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.0)
     }
