@@ -31,27 +31,28 @@ pub enum StoreError {
         /// The expected member.
         member: MemberId,
     },
-    /// The directory has the format of another release.
-    #[error("{path} has data format {found}, but this release supports {expected}: use the release that created it")]
-    Format {
+    /// A later release has written the directory.
+    #[error(
+        "{path} has data format {found}, but this program has format {}: start this control node with the release of the other \
+         control nodes; the data is unchanged",
+        DataFormat::CURRENT
+    )]
+    NewerFormat {
         /// The directory.
         path: PathBuf,
         /// The format of the directory.
-        found: u32,
-        /// The format that this release supports.
-        expected: u32,
+        found: DataFormat,
     },
-    /// This release does not support the cluster version.
+    /// The data has an older format, and cannot be converted.
     #[error(
-        "the cluster has level {level}, but this release of ring supports only level {supported}: start this control node with the \
-         release of the other control nodes; {path} is unchanged"
+        "cannot migrate {path} to data format {}: {cause}; the data is unchanged, so start the previous program",
+        DataFormat::CURRENT
     )]
-    UnsupportedVersion {
+    Migration {
         /// The directory.
         path: PathBuf,
-        level: DataFormat,
-        /// The highest version that this release supports.
-        supported: DataFormat,
+        /// The reason.
+        cause: String,
     },
     /// The directory already contains a cluster.
     #[error("{path} already has a cluster: use an empty directory to create a new one")]

@@ -11,6 +11,7 @@
 //! | `log` | the Raft log and the vote |
 //! | `state` | the state machine, its views and watches |
 //! | `snapshot` | snapshots, backups and the recovery of a cluster |
+//! | `upgrade` | the change to a new data format |
 //! | `disk` | the database, the data directory, and durable writes |
 
 mod config;
@@ -25,6 +26,7 @@ mod state;
 mod status;
 mod store;
 mod transport;
+mod upgrade;
 
 pub use config::{Compaction, ConnectError, PeerConnector, StoreConfig, Timing};
 pub use disk::failpoint::FAILPOINTS;
@@ -37,3 +39,5 @@ pub use state::watch::{CHANGES_KEPT, Change, Changes, Update, Watch};
 pub use status::{Identity, Leadership, MemberVersion, PeerStatus, StoreStatus};
 pub use store::{Committed, Store};
 pub use transport::service::{PeerMember, RaftEndpoint};
+pub use upgrade::Upgrade;
+pub use upgrade::service::UpgradeEndpoint;

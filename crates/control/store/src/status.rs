@@ -9,8 +9,14 @@ use ring_types::{ClusterId, DataFormat, MemberId};
 pub struct Identity {
     pub cluster: ClusterId,
     pub member: MemberId,
-    /// Version of the directory format.
+    /// The data format. It is 1 for all formats up to 6, which have their number only in a row.
     pub format: u32,
+}
+
+impl Identity {
+    pub(crate) const fn is_older(self) -> bool {
+        self.format < DataFormat::CURRENT.0
+    }
 }
 
 /// The leader, as far as this member knows.
@@ -40,13 +46,13 @@ pub struct PeerStatus {
     pub last_ack: Option<Duration>,
 }
 
-/// The cluster version that a member supports.
+/// The data format of the program of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberVersion {
     pub id: MemberId,
     /// Name of the member.
     pub name: String,
-    /// The highest supported version. None if the member does not respond.
+    /// None if the member does not respond.
     pub supported: Option<DataFormat>,
 }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ring_proto::raft::v1::raft_service_server::RaftServiceServer;
+use ring_proto::raft::v1::upgrade_service_server::UpgradeServiceServer;
 use ring_state::{Command, Reply, State};
 use ring_types::{MemberId, RequestId, Revision, Timestamp};
 use tokio::sync::watch;
@@ -16,9 +17,10 @@ use crate::raft::types::Peer;
 use crate::snapshot::backup::write_backup;
 use crate::transport::peers::MESSAGE_LIMIT;
 use crate::transport::service::RaftEndpoint;
+use crate::upgrade::service::{Source, UpgradeEndpoint};
 use crate::{
     Identity, Leadership, MemberError, MemberVersion, PeerConnector, ProposeError, ReadError, StoreConfig, StoreError,
-    StoreStatus, Watch,
+    StoreStatus, Upgrade, Watch,
 };
 
 /// The result of a committed and applied command.
@@ -65,10 +67,13 @@ impl Store {
     /// Opens an existing store. With an empty directory, the member waits until it is added to its cluster.
     ///
     /// # Errors
-    /// If the directory is in use, belongs to another member, has another format or is damaged.
+    /// If the directory is in use, belongs to another member, needs an [`Upgrade`], has a newer format or is damaged.
     pub async fn open(config: StoreConfig, connector: Arc<dyn PeerConnector>) -> Result<Self, StoreError> {
         let dir = DataDir::lock(&config.data_dir)?;
         dir.claim(config.cluster, config.member)?;
+        if Upgrade::is_needed(&config.data_dir)? {
+            return Err(StoreError::Migration { path: config.data_dir, cause: "the upgrade has not run".to_owned() });
+        }
         let replica = Replica::start(dir, config, connector).await?;
         replica.elect_single_voter().await?;
         Ok(Self { replica })
@@ -146,7 +151,7 @@ impl Store {
         self.replica.is_cut_off().await
     }
 
-    /// Asks all members, including learners, for the highest cluster version that they support. It takes one second at most.
+    /// Asks all members, including learners, for the data format of their program. It takes one second at most.
     pub async fn member_versions(&self) -> Vec<MemberVersion> {
         self.replica.peers.member_versions(&self.replica.metrics()).await
     }
@@ -197,6 +202,11 @@ impl Store {
         RaftServiceServer::new(self.raft_endpoint())
             .max_decoding_message_size(MESSAGE_LIMIT)
             .max_encoding_message_size(MESSAGE_LIMIT)
+    }
+
+    /// The service for members that still wait with data of an older format.
+    pub fn upgrade_service(&self) -> UpgradeServiceServer<UpgradeEndpoint> {
+        UpgradeEndpoint::server(Arc::clone(&self.replica.peers), Source::Finished(Arc::clone(&self.replica.snapshots)))
     }
 
     /// The handler in [`Self::raft_service`].

@@ -6,10 +6,10 @@ use ring_proto::raft::v1::propose_reply::Result as Answer;
 use ring_proto::raft::v1::raft_service_client::RaftServiceClient;
 use ring_proto::raft::v1::raft_service_server::RaftService;
 use ring_proto::raft::v1::refused::Reason;
-use ring_proto::raft::v1::{PingRequest, ProposeManyRequest, ProposeRequest};
+use ring_proto::raft::v1::{PingRequest, ProposeManyRequest, ProposeRequest, ReadIndexRequest};
 use ring_state::{Command, Reply};
 use ring_store::PeerMember;
-use ring_types::{ClusterId, KeyId, MemberId, SecretId};
+use ring_types::{ClusterId, DataFormat, KeyId, MemberId, SecretId};
 use tonic::{Code, Request};
 
 fn ping(cluster: ClusterId, from: u64, to: u64) -> Request<PingRequest> {
@@ -17,8 +17,12 @@ fn ping(cluster: ClusterId, from: u64, to: u64) -> Request<PingRequest> {
 }
 
 pub(crate) fn addressed<T>(message: T, cluster: ClusterId, from: u64, to: u64) -> Request<T> {
+    addressed_as(message, cluster, from, format!("{to}/{}", DataFormat::CURRENT))
+}
+
+fn addressed_as<T>(message: T, cluster: ClusterId, from: u64, to: String) -> Request<T> {
     let mut request = Request::new(message);
-    for (name, value) in [("ring-cluster", cluster.to_string()), ("ring-from", from.to_string()), ("ring-to", to.to_string())] {
+    for (name, value) in [("ring-cluster", cluster.to_string()), ("ring-from", from.to_string()), ("ring-to", to)] {
         request.metadata_mut().insert(name, value.parse().unwrap());
     }
     request
@@ -33,6 +37,19 @@ async fn a_call_for_another_recipient_is_rejected() {
     for wrong in [ping(CLUSTER, 2, 3), ping(other, 2, 1), Request::new(PingRequest {})] {
         let refused = client.ping(wrong).await.unwrap_err();
         assert_eq!(refused.code(), Code::FailedPrecondition, "{refused}");
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_with_another_format_can_only_ask_for_the_format() {
+    let cluster = Cluster::of(1).await;
+    let endpoint = cluster.members[0].store.raft_endpoint();
+    for to in ["1".to_owned(), format!("1/{}", DataFormat::CURRENT.0 + 1)] {
+        let reply = endpoint.ping(addressed_as(PingRequest {}, CLUSTER, 2, to.clone())).await;
+        assert_eq!(reply.unwrap().into_inner().format, DataFormat::CURRENT.0);
+        let refused = endpoint.read_index(addressed_as(ReadIndexRequest {}, CLUSTER, 2, to)).await.unwrap_err();
+        assert!(refused.code() == Code::FailedPrecondition && refused.message().contains("ring host upgrade"), "{refused}");
     }
     cluster.stop().await;
 }

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use crate::common::{DEADLINE, Member, Plain, compaction, config, digest, has, namespace, request};
 use futures::StreamExt;
-use ring_store::{FAILPOINTS, Store, StoreConfig};
+use ring_store::{FAILPOINTS, Store, StoreConfig, Upgrade};
 use ring_types::RequestId;
 use tokio::time::timeout;
 
@@ -30,6 +30,9 @@ const ABORTED: i32 = 6;
 const OPEN: usize = 8;
 /// Fail points that only a member with a received snapshot reaches.
 const INSTALL: [&str; 1] = ["install-after-write"];
+
+/// The start of the names of fail points that only an upgrade reaches.
+const UPGRADE: &str = "upgrade-";
 
 /// Aborts the process when it reaches a fail point for the nth time.
 fn abort_at(step: &str) {
@@ -88,7 +91,7 @@ async fn write_until_killed(dir: PathBuf, from: usize) {
 }
 
 fn steps() -> Vec<String> {
-    let steps = FAILPOINTS.iter().filter(|step| !INSTALL.contains(step));
+    let steps = FAILPOINTS.iter().filter(|step| !INSTALL.contains(step) && !step.starts_with(UPGRADE));
     let nth = |step: &&str| if step.starts_with("log") || step.starts_with("apply") { vec![1, 9] } else { vec![1] };
     steps.flat_map(|step| nth(step).into_iter().map(move |nth| format!("{step}:{nth}"))).collect()
 }
@@ -195,6 +198,35 @@ async fn install_and_kill(step: &str) {
     assert_eq!(digest(&state), digest(&wanted), "{step}");
     member.stop().await;
     leader.stop().await;
+}
+
+#[test]
+fn an_upgrade_loses_nothing_across_a_kill_at_any_step() {
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
+    let upgrade = async |dir: PathBuf| Upgrade::prepare(&alone(dir), Arc::new(Plain)).unwrap().unwrap().run(Vec::new()).await;
+    if let (Ok(dir), Ok(step)) = (std::env::var(DIR), std::env::var(STEP)) {
+        abort_at(&step);
+        runtime.block_on(upgrade(dir.into())).unwrap();
+        panic!("the process did not reach {step}");
+    }
+    for step in FAILPOINTS.iter().filter(|step| step.starts_with(UPGRADE)) {
+        let root = tempfile::tempdir().unwrap();
+        let dir = root.path().join("data");
+        runtime.block_on(async {
+            let member = Member::start(1, root.path().join("running"), |_| {}).await;
+            for n in 0..20 {
+                member.store.propose(request(n as u128 + 1), namespace(&name(n))).await.unwrap();
+            }
+            // The rows of a running member lack its last writes.
+            assert!(Command::new("cp").arg("-a").args([&member.dir, &dir]).status().unwrap().success());
+            member.stop().await;
+        });
+        crate::upgrade::mark_as_older(&dir);
+        let mut process = child("an_upgrade_loses_nothing_across_a_kill_at_any_step", &dir, &format!("{step}:1"), 0);
+        assert_eq!(process.wait().unwrap().signal(), Some(ABORTED), "{step}");
+        runtime.block_on(upgrade(dir.clone())).unwrap();
+        runtime.block_on(check(&dir, step, &Vec::from_iter(0..20)));
+    }
 }
 
 /// The state with which the first member would start after a crash, without a leader.

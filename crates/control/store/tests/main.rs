@@ -9,5 +9,5 @@ mod damage;
 mod envelope;
 mod failure;
 mod kill;
-mod levels;
+mod upgrade;
 mod votes;

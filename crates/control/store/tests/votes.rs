@@ -7,25 +7,23 @@ use crate::common::{CLUSTER, Cluster, DEADLINE};
 use crate::envelope::addressed;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transfer_of_each_release_ends_the_lease_and_another_election_does_not() {
-    for names_leader in [true, false] {
-        // The lease outlasts the test, so it cannot be the time that grants the vote.
-        let cluster = Cluster::with(3, |config| {
-            config.timing.election_min = DEADLINE * 15;
-            config.timing.election_max = DEADLINE * 20;
-        })
-        .await;
-        let voter = &cluster.members[2];
-        let term = voter.leadership(|known| known.leader.is_some()).await.term;
-        let ask = async |leadership_transfer, transfer_from| {
-            let vote = Some(Vote { term: term + 1, member: 2, committed: false });
-            let request = VoteRequest { vote, last_log: Some(LogId { term, index: 1000 }), leadership_transfer, transfer_from };
-            voter.store.raft_endpoint().vote(addressed(request, CLUSTER, 2, 3)).await.unwrap().into_inner().granted
-        };
-        let leader = Vote { term, member: 1, committed: true };
-        assert!(!ask(false, None).await);
-        assert!(!ask(true, Some(Vote { term: term - 1, ..leader })).await);
-        assert!(ask(true, names_leader.then_some(leader)).await, "the request names the leader: {names_leader}");
-        cluster.stop().await;
-    }
+async fn a_transfer_ends_the_lease_and_another_election_does_not() {
+    // The lease outlasts the test, so it cannot be the time that grants the vote.
+    let cluster = Cluster::with(3, |config| {
+        config.timing.election_min = DEADLINE * 15;
+        config.timing.election_max = DEADLINE * 20;
+    })
+    .await;
+    let voter = &cluster.members[2];
+    let term = voter.leadership(|known| known.leader.is_some()).await.term;
+    let ask = async |transfer_from| {
+        let vote = Some(Vote { term: term + 1, member: 2, committed: false });
+        let request = VoteRequest { vote, last_log: Some(LogId { term, index: 1000 }), transfer_from };
+        voter.store.raft_endpoint().vote(addressed(request, CLUSTER, 2, 3)).await.unwrap().into_inner().granted
+    };
+    let leader = Vote { term, member: 1, committed: true };
+    assert!(!ask(None).await);
+    assert!(!ask(Some(Vote { term: term - 1, ..leader })).await);
+    assert!(ask(Some(leader)).await);
+    cluster.stop().await;
 }

@@ -1,7 +1,7 @@
 //! Fail points, where tests can kill the process during a write. They have no effect without the feature `failpoints`.
 
 /// All fail points.
-pub const FAILPOINTS: [&str; 12] = [
+pub const FAILPOINTS: [&str; 17] = [
     "log-before-write",
     "log-after-write",
     "log-before-flush",
@@ -14,4 +14,9 @@ pub const FAILPOINTS: [&str; 12] = [
     "snapshot-after-rename",
     "install-after-write",
     "purge-after-write",
+    "upgrade-after-copy",
+    "upgrade-before-vote",
+    "upgrade-after-vote",
+    "upgrade-after-rows",
+    "upgrade-after-snapshot",
 ];

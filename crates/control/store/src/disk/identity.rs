@@ -6,13 +6,12 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use ring_support::files::{self, missing_ok};
-use ring_types::{ClusterId, MemberId};
+use ring_types::{ClusterId, DataFormat, MemberId};
 
 use crate::disk::sync_marker;
 use crate::{Identity, StoreError};
 
-/// Version of the directory format.
-pub(crate) const FORMAT: u32 = 1;
+const FORMAT: u32 = DataFormat::CURRENT.0;
 
 const IDENTITY: &str = "identity";
 /// Name of the identity file while a cluster is being created. The data of a directory with only this file is incomplete.
@@ -84,11 +83,12 @@ impl DataDir {
         sync_dir(root)
     }
 
-    /// Checks that the directory belongs to this member. An empty directory is assigned to it.
-    pub(crate) fn claim(&self, cluster: ClusterId, member: MemberId) -> Result<(), StoreError> {
+    /// Checks that the directory belongs to this member. An empty directory is assigned to it. The data can have an
+    /// older format.
+    pub(crate) fn claim(&self, cluster: ClusterId, member: MemberId) -> Result<Identity, StoreError> {
         let path = self.root.clone();
         match read(&self.root.join(IDENTITY))? {
-            Some(found) if found.format != FORMAT => Err(StoreError::Format { path, found: found.format, expected: FORMAT }),
+            Some(found) if found.format > FORMAT => Err(StoreError::NewerFormat { path, found: DataFormat(found.format) }),
             Some(found) if (found.cluster, found.member) != (cluster, member) => {
                 let (found_cluster, found_member) = (found.cluster, found.member);
                 Err(StoreError::WrongOwner { path, found_cluster, found_member, cluster, member })
@@ -96,16 +96,21 @@ impl DataDir {
             Some(_) if self.is_database_missing() => {
                 Err(StoreError::Damaged { path: self.database(), cause: "the database is missing".to_owned() })
             }
-            Some(_) => Ok(()),
+            Some(found) => Ok(found),
             None if self.has_data() => Err(self.missing_identity()),
             None => {
                 // An assigned directory always contains a database directory, even after a power failure.
                 let folder = self.database();
                 fs::create_dir_all(&folder).map_err(|e| storage_error("create", &folder, &e))?;
                 sync_dir(&self.root)?;
-                self.write(IDENTITY, cluster, member)
+                self.write(IDENTITY, cluster, member).map(|()| Identity { cluster, member, format: FORMAT })
             }
         }
+    }
+
+    /// Programs with an older format refuse the directory from now on.
+    pub(crate) fn set_current_format(&self, owner: Identity) -> Result<(), StoreError> {
+        self.write(IDENTITY, owner.cluster, owner.member)
     }
 
     fn has_data(&self) -> bool {
@@ -218,7 +223,7 @@ mod tests {
         let dir = DataDir::lock(root.path()).unwrap();
         fs::create_dir(dir.database()).unwrap();
         fs::write(dir.database().join("CURRENT"), "").unwrap();
-        for refused in [dir.begin_cluster(cluster(1), MemberId(1)), dir.claim(cluster(1), MemberId(1))] {
+        for refused in [dir.begin_cluster(cluster(1), MemberId(1)), dir.claim(cluster(1), MemberId(1)).map(drop)] {
             assert!(matches!(refused, Err(StoreError::Damaged { .. })));
         }
         assert!(dir.database().exists());
@@ -244,9 +249,9 @@ mod tests {
     #[test]
     fn a_later_format_is_refused() {
         let root = tempfile::tempdir().unwrap();
-        let text = format!("format = 2\ncluster = {}\nmember = 1\n", cluster(1));
+        let text = format!("format = {}\ncluster = {}\nmember = 1\n", FORMAT + 1, cluster(1));
         fs::write(root.path().join(IDENTITY), text).unwrap();
         let dir = DataDir::lock(root.path()).unwrap();
-        assert!(matches!(dir.claim(cluster(1), MemberId(1)), Err(StoreError::Format { found: 2, .. })));
+        assert!(matches!(dir.claim(cluster(1), MemberId(1)), Err(StoreError::NewerFormat { .. })));
     }
 }

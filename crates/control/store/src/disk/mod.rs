@@ -19,8 +19,8 @@ use fail::fail_point;
 use prost::Message;
 use ring_proto::raft::v1 as wire;
 use ring_proto::rows;
-use ring_state::{Row, RowKey, SUPPORTED_VERSION, State, Table};
-use ring_types::{DataFormat, Revision};
+use ring_state::{Row, RowKey, State, Table};
+use ring_types::Revision;
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBRecoveryMode, DEFAULT_COLUMN_FAMILY_NAME, ErrorKind,
     IteratorMode, LogLevel, Options, WriteBatch,
@@ -29,12 +29,12 @@ use tokio::sync::watch;
 
 use self::batch_queue::BatchQueue;
 use self::failure::{Failure, ReportOrder};
-use self::identity::DataDir;
+use self::identity::{DataDir, storage_error};
 use self::sync_marker::SyncMarker;
 use crate::StoreError;
 use crate::lock::Mutex;
 use crate::raft::codec::{self, CodecError};
-use crate::raft::types::{LogId, StoredMembership};
+use crate::raft::types::{LogId, StoredMembership, Vote};
 
 const META: &str = "raft_meta";
 const LOG: &str = "raft_log";
@@ -82,20 +82,52 @@ pub(crate) struct Loaded {
     pub(crate) membership: StoredMembership,
 }
 
+/// The number of its table and the bytes of a row, in any format.
+pub(crate) type EncodedRow = (u8, Vec<u8>);
+
+/// Rows in any format, with their position in the log.
+#[derive(Default)]
+pub(crate) struct EncodedRows {
+    pub(crate) rows: Vec<EncodedRow>,
+    pub(crate) revision: Revision,
+    pub(crate) applied: Option<LogId>,
+    pub(crate) membership: StoredMembership,
+}
+
 impl Disk {
     pub(crate) fn open(dir: DataDir, failure: Failure) -> Result<Arc<Self>, StoreError> {
+        Self::open_with(dir, failure, |path, families| DB::open_cf_descriptors(&options(), path, families)).map(Arc::new)
+    }
+
+    /// Changes no file of the database, so that a program with an older RocksDB can still open it.
+    pub(crate) fn open_read_only(dir: DataDir) -> Result<Self, StoreError> {
+        Self::open_with(dir, Failure::new(), |path, families| {
+            DB::open_cf_descriptors_read_only(&options(), path, families, false)
+        })
+    }
+
+    /// Closes the database, and keeps the lock of the directory.
+    pub(crate) fn close(self) -> DataDir {
+        self.dir
+    }
+
+    fn open_with(
+        dir: DataDir,
+        failure: Failure,
+        open: impl FnOnce(&Path, Vec<ColumnFamilyDescriptor>) -> Result<DB, rocksdb::Error>,
+    ) -> Result<Self, StoreError> {
         let path = dir.database();
         let mark = SyncMarker::open(dir.root())?;
         let was_synced = mark.read()?.unwrap_or_default();
         let cache = Cache::new_lru_cache(BLOCK_CACHE);
         let families = FAMILIES.map(|(name, size, count)| ColumnFamilyDescriptor::new(name, family_options(&cache, size, count)));
-        let db = DB::open_cf_descriptors(&options(), &path, families).map_err(|e| open_error(&path, &e))?;
+        let db = open(&path, families.into()).map_err(|e| open_error(&path, &e))?;
         let found = db.latest_sequence_number();
         if found < was_synced {
             let cause = format!("synced writes are missing: the database has {found} of {was_synced}");
             return Err(StoreError::Damaged { path, cause });
         }
-        Ok(Arc::new(Self {
+        Ok(Self {
             db,
             dir,
             marker: mark,
@@ -105,7 +137,7 @@ impl Disk {
             failure,
             report_order: ReportOrder::default(),
             closed: watch::channel(()).0,
-        }))
+        })
     }
 
     /// The receiver returns an error when another process can use the directory.
@@ -198,30 +230,50 @@ impl Disk {
 
     /// Loads the state.
     pub(crate) fn load(&self) -> Result<Loaded, StoreError> {
-        let damaged = |cause: String| StoreError::Damaged { path: self.dir.database(), cause };
-        let record = self.db.get_pinned_cf(self.meta(), APPLIED).map_err(|e| damaged(e.to_string()))?;
-        let Some(record) = record else { return Ok(Loaded::default()) };
-        let (applied, membership, revision) = applied_from(&record).map_err(|e| damaged(e.to_string()))?;
-        // Check the version first. Otherwise rows of a newer release would count as damaged.
-        let level = self.db.get_pinned_cf(self.state(), stored_key(&RowKey::Level)).map_err(|e| damaged(e.to_string()))?;
-        if let Some(Ok(Row::Level(cluster))) = level.map(|row| rows::decode_row(Table::Level, &row)) {
-            self.check_version(cluster.level)?;
-        }
-        let rows = self.rows().collect::<Result<Vec<Row>, String>>().map_err(damaged)?;
-        let state = State::from_rows(revision, rows).map_err(|e| damaged(e.to_string()))?;
-        Ok(Loaded { state, applied, membership })
+        let Some((applied, membership, revision)) = self.position()? else { return Ok(Loaded::default()) };
+        let state = State::from_rows(revision, self.rows(read_row)?);
+        Ok(Loaded { state: state.map_err(|e| self.unreadable(e))?, applied, membership })
     }
 
-    /// Rejects a cluster version that this release does not support.
-    pub(crate) fn check_version(&self, level: DataFormat) -> Result<(), StoreError> {
-        check_supported(level, self.dir.root())
+    pub(crate) fn encoded_rows(&self) -> Result<EncodedRows, StoreError> {
+        let Some((applied, membership, revision)) = self.position()? else { return Ok(EncodedRows::default()) };
+        Ok(EncodedRows { rows: self.rows(encoded_row)?, revision, applied, membership })
     }
 
-    fn rows(&self) -> impl Iterator<Item = Result<Row, String>> + '_ {
-        self.db.iterator_cf(self.state(), IteratorMode::Start).map(|item| {
+    fn position(&self) -> Result<Option<(Option<LogId>, StoredMembership, Revision)>, StoreError> {
+        let record = self.db.get_pinned_cf(self.meta(), APPLIED).map_err(|e| self.unreadable(e))?;
+        record.map(|record| applied_from(&record)).transpose().map_err(|e| self.unreadable(e))
+    }
+
+    fn rows<T>(&self, read: fn(&[u8], &[u8]) -> Result<T, String>) -> Result<Vec<T>, StoreError> {
+        let rows = self.db.iterator_cf(self.state(), IteratorMode::Start).map(|item| {
             let (key, value) = item.map_err(|e| e.to_string())?;
-            read_row(&key, &value)
-        })
+            read(&key, &value)
+        });
+        rows.collect::<Result<_, _>>().map_err(|e| self.unreadable(e))
+    }
+
+    fn unreadable(&self, cause: impl ToString) -> StoreError {
+        StoreError::Damaged { path: self.dir.database(), cause: cause.to_string() }
+    }
+
+    /// Replaces all data in one durable batch: these rows, and an empty log that continues after `last`.
+    pub(crate) fn replace_all(
+        &self,
+        state: &State,
+        last: &LogId,
+        membership: &StoredMembership,
+        vote: &Vote,
+    ) -> Result<(), StoreError> {
+        let mut batch = WriteBatch::default();
+        self.clear_rows(&mut batch);
+        for row in state.rows() {
+            self.put_row(&mut batch, &row.key(), Some(&row));
+        }
+        self.put_applied(&mut batch, Some(last), membership, state.revision());
+        batch.delete_cf(self.meta(), REPLAY_END);
+        crate::log::put_empty_log(self, &mut batch, last, vote);
+        self.write(batch).and_then(|()| self.flush()).map_err(|e| storage_error("write to", &self.dir.database(), &e))
     }
 
     /// Adds a changed or deleted row to a batch.
@@ -279,12 +331,6 @@ impl Disk {
     }
 }
 
-/// Rejects the data of a directory if this release does not support its cluster version.
-pub(crate) fn check_supported(level: DataFormat, dir: &Path) -> Result<(), StoreError> {
-    let newer = || StoreError::UnsupportedVersion { path: dir.to_owned(), level, supported: SUPPORTED_VERSION };
-    if level > SUPPORTED_VERSION { Err(newer()) } else { Ok(()) }
-}
-
 /// The key of a row on disk and in snapshots: the number of its table and the encoded key.
 pub(crate) fn stored_key(key: &RowKey) -> Vec<u8> {
     let mut stored = vec![key.table() as u8];
@@ -298,6 +344,10 @@ pub(crate) fn read_row(key: &[u8], value: &[u8]) -> Result<Row, String> {
     let table = table.ok_or_else(|| format!("a row belongs to the unknown table {:?}", key.first()))?;
     let row = rows::decode_row(table, value).map_err(|e| format!("a row of table {table:?}: {e}"))?;
     if stored_key(&row.key()) == key { Ok(row) } else { Err(format!("a row of table {table:?} has the wrong key")) }
+}
+
+pub(crate) fn encoded_row(key: &[u8], value: &[u8]) -> Result<EncodedRow, String> {
+    Ok((*key.first().ok_or("a row has no key")?, value.to_vec()))
 }
 
 fn applied_from(record: &[u8]) -> Result<(Option<LogId>, StoredMembership, Revision), CodecError> {

@@ -137,8 +137,6 @@ fn read_entry((key, frame): (Box<[u8]>, Box<[u8]>)) -> io::Result<Entry> {
 /// The part of a log after an entry.
 pub(crate) struct UnappliedLog {
     pub(crate) vote: Option<Vote>,
-    /// Id of the last entry, which may have been purged.
-    pub(crate) last: Option<LogId>,
     pub(crate) entries: Vec<Entry>,
 }
 
@@ -153,7 +151,7 @@ pub(crate) fn read_unapplied(disk: &Disk, applied: u64) -> io::Result<UnappliedL
     } else {
         Vec::new()
     };
-    Ok(UnappliedLog { vote: known.vote, last: known.last, entries })
+    Ok(UnappliedLog { vote: known.vote, entries })
 }
 
 /// Adds an empty log that continues after `upto`, and the vote, to a batch.

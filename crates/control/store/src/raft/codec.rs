@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
+use openraft::raft::VoteRequest;
 use prost::Message;
 use ring_proto::raft::v1 as wire;
 
-use crate::raft::types::{EncodedEntry, Entry, LogId, Membership, Peer, StoredMembership, Vote, log_id};
+use crate::raft::types::{EncodedEntry, Entry, LogId, Membership, Peer, StoredMembership, Types, Vote, log_id};
 
 /// Version of the stored form. The version byte is followed by a CRC-32 of index and message, and by the message.
 const ENTRY_VERSION: u8 = 1;
@@ -62,6 +63,22 @@ pub(crate) fn vote_to(vote: &Vote) -> wire::Vote {
 pub(crate) fn vote_from(vote: Option<wire::Vote>) -> Result<Vote, CodecError> {
     let vote = vote.ok_or(CodecError::Missing("vote"))?;
     Ok(if vote.committed { Vote::new_committed(vote.term, vote.member) } else { Vote::new(vote.term, vote.member) })
+}
+
+pub(crate) fn vote_request_to(request: &VoteRequest<Types>) -> wire::VoteRequest {
+    wire::VoteRequest {
+        vote: Some(vote_to(&request.vote)),
+        last_log: request.last_log_id.as_ref().map(log_id_to),
+        transfer_from: request.leadership_transfer_from.as_ref().map(vote_to),
+    }
+}
+
+pub(crate) fn vote_request_from(message: wire::VoteRequest) -> Result<VoteRequest<Types>, CodecError> {
+    Ok(VoteRequest {
+        vote: vote_from(message.vote)?,
+        last_log_id: message.last_log.map(log_id_from),
+        leadership_transfer_from: message.transfer_from.map(|leader| vote_from(Some(leader))).transpose()?,
+    })
 }
 
 fn membership_to(membership: &Membership) -> wire::Membership {

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use ring_types::{DataFormat, Feature};
 
 use crate::raft::replica::{Replica, quorum_ack_age};
 
@@ -26,8 +25,7 @@ impl Replica {
                 return Some((id, self.heard_leader()));
             }
             let reply = self.peers.ping(id, &membership.get_node(&id)?.address, REPLY_TIME).await?;
-            // An older member would seem to have no leader.
-            Some((id, reply.voter.filter(|_| DataFormat::of(reply.level).has(Feature::SessionAdmission))?.leader))
+            Some((id, reply.voter?.leader))
         };
         let voters: Vec<u64> = membership.voter_ids().collect();
         let answers: Vec<_> = join_all(voters.iter().map(|id| ask(*id))).await.into_iter().flatten().collect();

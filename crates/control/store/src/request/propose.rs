@@ -6,8 +6,8 @@ use openraft::errors::ClientWriteError;
 use ring_proto::Wire;
 use ring_proto::raft::v1 as wire;
 use ring_proto::raft::v1::refused::Reason;
-use ring_state::{Command, Entry, Refusal, Reply};
-use ring_types::{DataFormat, RequestId, Revision, Timestamp};
+use ring_state::{Command, Entry, Reply};
+use ring_types::{RequestId, Revision, Timestamp};
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 use uuid::Uuid;
@@ -32,9 +32,6 @@ fn check_size(size: usize) -> Result<(), AttemptError<ProposeError>> {
 
 impl Replica {
     pub(crate) async fn propose(&self, request: RequestId, command: Command) -> Result<Committed, ProposeError> {
-        if let Some(refusal) = self.check_version(&command).await {
-            return Ok(Committed { revision: self.view.state().revision(), reply: Reply::Refused(refusal) });
-        }
         let committed = self.retry(|deadline| self.try_propose(request, &command, 0, deadline)).await;
         match committed {
             Ok(result) => {
@@ -46,16 +43,6 @@ impl Replica {
             Err(timeout) if timeout.uncertain => Err(ProposeError::Unknown { missing: timeout.missing }),
             Err(timeout) => Err(ProposeError::NoQuorum { missing: timeout.missing }),
         }
-    }
-
-    /// Rejects a command that requires a higher cluster version. This member has to check it, because an older leader cannot.
-    async fn check_version(&self, command: &Command) -> Option<Refusal> {
-        if command.required_version() == DataFormat::FIRST {
-            return None;
-        }
-        self.view.state().check_version(command)?;
-        // The local state may be outdated.
-        Box::pin(self.read()).await.ok().unwrap_or_else(|| self.view.state()).check_version(command)
     }
 
     async fn try_propose(&self, request: RequestId, command: &Command, hops: u32, deadline: Instant) -> ProposeResult {

@@ -7,12 +7,13 @@ use std::fs::File;
 use std::io::{self, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 
+use ring_proto::migrate::{migrate, stored_format};
 use ring_proto::raft::v1 as wire;
-use ring_state::{Row, State, Table};
-use ring_types::{ClusterId, ClusterIncarnation, Revision, Timestamp};
+use ring_state::{State, Table};
+use ring_types::{ClusterId, ClusterIncarnation, DataFormat, Revision, Timestamp};
 use sha2::{Digest, Sha256};
 
-use crate::disk::read_row;
+use crate::disk::{EncodedRow, encoded_row};
 use crate::raft::codec;
 use crate::raft::types::{LogId, log_id};
 use crate::snapshot::{FORMAT, SnapshotError, read_frames, write_frames};
@@ -38,6 +39,22 @@ pub enum BackupError {
         /// The file.
         path: PathBuf,
         /// The problem and its position.
+        cause: String,
+    },
+    /// A later release has written the file.
+    #[error("{path} has data format {found}, but this program has format {}: use a newer release", DataFormat::CURRENT)]
+    NewerFormat {
+        /// The file.
+        path: PathBuf,
+        /// The format of the file.
+        found: DataFormat,
+    },
+    /// The rows cannot be converted to the current format.
+    #[error("cannot read {path} in data format {}: {cause}", DataFormat::CURRENT)]
+    Migration {
+        /// The file.
+        path: PathBuf,
+        /// The reason.
         cause: String,
     },
 }
@@ -138,7 +155,7 @@ pub(crate) fn write_backup(out: impl Write, state: &State, last: LogId, created_
     inner.flush()
 }
 
-/// Reads and checks a backup.
+/// Reads and checks a backup, and migrates an older format.
 ///
 /// # Errors
 /// [`BackupError`] with the problem and its position.
@@ -146,7 +163,8 @@ pub fn read_backup(path: &Path) -> Result<Backup, BackupError> {
     let mut rows = Vec::new();
     let (summary, last) = scan(path, |row| rows.push(row))?;
     let damaged = |cause: String| BackupError::Damaged { path: path.to_owned(), cause };
-    let state = State::from_rows(summary.revision, rows).map_err(|e| damaged(e.to_string()))?;
+    let migrated = migrate(summary.revision, rows, Vec::new());
+    let state = migrated.map_err(|e| BackupError::Migration { path: path.to_owned(), cause: e.to_string() })?.state;
     let says = state.meta().map(|meta| (meta.cluster, meta.generation));
     if says != Some((summary.cluster, summary.generation)) {
         return Err(damaged("header and rows belong to different clusters".to_owned()));
@@ -162,16 +180,20 @@ pub fn inspect_backup(path: &Path) -> Result<BackupSummary, BackupError> {
     scan(path, drop).map(|(summary, _)| summary)
 }
 
-fn scan(path: &Path, mut keep: impl FnMut(Row)) -> Result<(BackupSummary, LogId), BackupError> {
+fn scan(path: &Path, mut keep: impl FnMut(EncodedRow)) -> Result<(BackupSummary, LogId), BackupError> {
     let unreadable = |e: io::Error| BackupError::Read { path: path.to_owned(), cause: e.to_string() };
     let file = File::open(path).map_err(unreadable)?;
     let bytes = file.metadata().map_err(unreadable)?.len();
     let damaged = |cause: String| BackupError::Damaged { path: path.to_owned(), cause };
     let mut counts = BTreeMap::new();
+    let mut format_row = None;
     let read = read_frames(HashingStream::new(BufReader::with_capacity(BUFFER, file)), check_format, |key, row| {
-        let row = read_row(key, row)?;
-        *counts.entry(row.key().table()).or_insert(0_u64) += 1;
-        keep(row);
+        let (table, row) = encoded_row(key, row)?;
+        *counts.entry(table).or_insert(0_u64) += 1;
+        if table == Table::Level as u8 {
+            format_row = Some(row.clone());
+        }
+        keep((table, row));
         Ok(())
     });
     let (HashingStream { inner, sum, bytes: summed }, header) = read.map_err(|error| match error {
@@ -180,7 +202,11 @@ fn scan(path: &Path, mut keep: impl FnMut(Row)) -> Result<(BackupSummary, LogId)
         other => damaged(other.to_string()),
     })?;
     let sha256 = check_end(inner, sum, summed).map_err(damaged)?;
-    let (summary, last) = summary(header, counts.into_iter().collect()).map_err(damaged)?;
+    let found = stored_format(format_row.as_deref()).map_err(|e| damaged(e.to_string()))?;
+    if found > DataFormat::CURRENT {
+        return Err(BackupError::NewerFormat { path: path.to_owned(), found });
+    }
+    let (summary, last) = summary(header, &counts).map_err(damaged)?;
     Ok((BackupSummary { bytes, sha256, ..summary }, last))
 }
 
@@ -201,11 +227,11 @@ fn check_end(mut rest: impl Read, sum: Sha256, at: u64) -> Result<[u8; BACKUP_CH
     }
 }
 
-fn summary(header: wire::SnapshotHeader, counts: Vec<(Table, u64)>) -> Result<(BackupSummary, LogId), String> {
+fn summary(header: wire::SnapshotHeader, counts: &BTreeMap<u8, u64>) -> Result<(BackupSummary, LogId), String> {
     let cluster = uuid::Uuid::from_slice(&header.cluster).map(ClusterId).map_err(|e| e.to_string())?;
     let last = header.last_log.ok_or("the header contains no log entry")?;
     let header_counts: BTreeMap<u32, u64> = header.counts.into_iter().collect();
-    let found: BTreeMap<u32, u64> = counts.iter().map(|(table, count)| (*table as u32, *count)).collect();
+    let found: BTreeMap<u32, u64> = counts.iter().map(|(table, count)| (u32::from(*table), *count)).collect();
     if header_counts != found {
         return Err("the rows do not match the header".to_owned());
     }
@@ -218,7 +244,7 @@ fn summary(header: wire::SnapshotHeader, counts: Vec<(Table, u64)>) -> Result<(B
         index: last.index,
         term: last.term,
         revision: Revision(header.revision),
-        counts,
+        counts: counts.iter().filter_map(|(table, count)| Some((Table::from_number(*table)?, *count))).collect(),
         bytes: 0,
         sha256: [0; BACKUP_CHECKSUM_LEN],
     };
@@ -230,7 +256,7 @@ mod tests {
     use std::fs;
     use std::sync::Arc;
 
-    use ring_state::{ClusterMeta, Namespace};
+    use ring_state::{ClusterMeta, FormatRow, Namespace, Row};
     use ring_types::MemberId;
 
     use super::*;

@@ -121,7 +121,7 @@ impl<W: Write> Writer<W> {
 }
 
 /// Writes a state to a new file and syncs the file.
-pub(super) fn write_snapshot(path: &Path, cluster: ClusterId, header: &SnapshotHeader, state: &State) -> io::Result<()> {
+pub(crate) fn write_snapshot(path: &Path, cluster: ClusterId, header: &SnapshotHeader, state: &State) -> io::Result<()> {
     let out = write_frames(BufWriter::new(File::create(path)?), header.to_wire(cluster), state)?;
     let file = out.into_inner().map_err(io::IntoInnerError::into_error)?;
     fail_point!("snapshot-before-sync");

@@ -22,7 +22,7 @@ use ring_types::ClusterId;
 
 #[cfg(test)]
 pub(crate) use self::format::frames;
-pub(crate) use self::format::{FORMAT, SnapshotError, SnapshotHeader, read_frames, read_snapshot, write_frames};
+pub(crate) use self::format::{FORMAT, SnapshotError, SnapshotHeader, read_frames, read_snapshot, write_frames, write_snapshot};
 use crate::StoreError;
 use crate::disk::failure::Failure;
 use crate::disk::identity::{storage_error, sync_dir};
@@ -150,7 +150,7 @@ impl Snapshots {
     fn build(&self, state: &State, meta: &SnapshotMeta) -> Result<Snapshot, StoreError> {
         let path = self.temporary();
         let header = SnapshotHeader::of(meta, state.revision());
-        format::write_snapshot(&path, self.cluster, &header, state).map_err(|e| storage_error("write", &path, &e))?;
+        write_snapshot(&path, self.cluster, &header, state).map_err(|e| storage_error("write", &path, &e))?;
         let file = self.replace_current(&SnapshotFile::open(path)?, meta)?;
         tracing::info!(index = crate::raft::types::index_of(meta.last_log_id.as_ref()), bytes = file.bytes, "created a snapshot");
         Ok(Snapshot { meta: meta.clone(), snapshot: file })

@@ -6,29 +6,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
-use std::sync::Arc;
 
-use openraft::EntryPayload;
-use ring_proto::Wire;
 use ring_state::{Command, Entry, Reply, State};
 use ring_support::files::missing_ok;
 use ring_types::{ClusterId, MemberId, RequestId, Revision, Timestamp};
-use rocksdb::WriteBatch;
 
+use crate::disk::Disk;
 use crate::disk::failure::Failure;
 use crate::disk::identity::{DataDir, storage_error as disk_error};
-use crate::disk::{Disk, check_supported};
-use crate::log::{self, UnappliedLog};
-use crate::raft::types::{LogId, Membership, Peer, StoredMembership, Vote, index_of, log_id, node_id};
-use crate::{Backup, StoreConfig, StoreError};
+use crate::raft::types::{LogId, Membership, Peer, StoredMembership, Vote, log_id, node_id};
+use crate::upgrade::files::remove_folder;
+use crate::upgrade::stored::{self, StoredData};
+use crate::{Backup, Identity, StoreConfig, StoreError};
 
 /// Gap between the last known index and the first one of the new incarnation.
 const INDEX_GAP: u64 = 1_000_000_000;
 
 /// The store of a stopped member, with all its data.
 pub struct OfflineStore {
-    disk: Arc<Disk>,
-    me: MemberId,
+    dir: DataDir,
+    owner: Identity,
     last: LogId,
     term: u64,
     /// The state after all entries of the log.
@@ -36,31 +33,17 @@ pub struct OfflineStore {
 }
 
 impl OfflineStore {
-    /// Opens the store of a stopped member.
+    /// Reads the store of a stopped member. It migrates data of an older format, without changing the directory.
     ///
     /// # Errors
     /// [`StoreError::Locked`] if the member is running, and all errors of opening a store.
     pub fn open(data_dir: &Path, cluster: ClusterId, member: MemberId) -> Result<Self, StoreError> {
         let dir = DataDir::lock(data_dir)?;
-        dir.claim(cluster, member)?;
-        let disk = Disk::open(dir, Failure::new())?;
-        let damaged = |cause: String| StoreError::Damaged { path: data_dir.to_owned(), cause };
-        let loaded = disk.load()?;
-        let UnappliedLog { vote, last, entries } =
-            log::read_unapplied(&disk, index_of(loaded.applied.as_ref())).map_err(|e| damaged(e.to_string()))?;
-        let mut state = loaded.state;
-        for entry in &entries {
-            if let EntryPayload::Normal(command) = &entry.payload {
-                let read = Entry::decode(&command.0);
-                let index = entry.log_id.index;
-                let read = read.map_err(|e| damaged(format!("this release cannot read log entry {index}: {e}")))?;
-                state.apply(Revision(index), &read);
-                disk.check_version(state.cluster_version())?;
-            }
-        }
-        let last = last.max(loaded.applied).ok_or_else(|| damaged("the log is empty".to_owned()))?;
-        let term = vote.map_or(0, |vote| vote.leader_id.term);
-        Ok(Self { disk, me: member, last, term, state })
+        let owner = dir.claim(cluster, member)?;
+        let (dir, data) = stored::read(dir, owner)?;
+        let empty = || StoreError::Damaged { path: data_dir.to_owned(), cause: "the log is empty".to_owned() };
+        let StoredData { state, last, term, .. } = data.ok_or_else(empty)?;
+        Ok(Self { dir, owner, last, term, state })
     }
 
     /// Term and index of the last log entry.
@@ -75,10 +58,14 @@ impl OfflineStore {
     pub fn reinitialize(self, name: &str, address: &str, commands: Vec<Command>, at: Timestamp) -> Result<(), StoreError> {
         let begun = InitialState::new(self.state, self.last, commands, at)?;
         // The snapshots belong to the previous incarnation. The rows do not need them if the process ends here.
-        let snapshots = self.disk.dir().snapshots();
+        let snapshots = self.dir.snapshots();
         missing_ok(fs::remove_dir_all(&snapshots)).map_err(|e| disk_error("remove", &snapshots, &e))?;
         let peer = Peer { name: name.to_owned(), address: address.to_owned() };
-        begun.write(&self.disk, self.term, self.me, peer)
+        let disk = Disk::open(self.dir, Failure::new())?;
+        begun.write(&disk, self.term, self.owner.member, peer)?;
+        // The rows name their format, so after a crash here the next start only upgrades the directory.
+        remove_folder(disk.dir().root())?;
+        disk.dir().set_current_format(self.owner)
     }
 }
 
@@ -90,7 +77,6 @@ impl OfflineStore {
 /// [`StoreError::NotEmpty`], [`StoreError::Bootstrap`] if a command is rejected, and all errors of writing to the directory.
 pub fn restore_backup(config: &StoreConfig, backup: Backup, commands: Vec<Command>, at: Timestamp) -> Result<(), StoreError> {
     let dir = DataDir::lock(&config.data_dir)?;
-    check_supported(backup.state.cluster_version(), &config.data_dir)?;
     dir.begin_cluster(config.cluster, config.member)?;
     let begun = InitialState::new(backup.state, backup.last, commands, at)?;
     let disk = Disk::open(dir, Failure::new())?;
@@ -125,16 +111,6 @@ impl InitialState {
         let (me, last) = (node_id(me), log_id(term, self.index));
         let membership = Membership::new(vec![BTreeSet::from([me])], BTreeMap::from([(me, peer)]));
         let membership = membership.map_err(|e| StoreError::Bootstrap { cause: e.to_string() })?;
-        let mut batch = WriteBatch::default();
-        disk.clear_rows(&mut batch);
-        for row in self.state.rows() {
-            disk.put_row(&mut batch, &row.key(), Some(&row));
-        }
-        let membership = StoredMembership::new(Some(last), membership);
-        disk.put_applied(&mut batch, Some(&last), &membership, self.state.revision());
-        log::put_empty_log(disk, &mut batch, &last, &Vote::new(term, me));
-        let failed = |e: std::io::Error| disk_error("write to", &disk.dir().database(), &e);
-        disk.write(batch).map_err(failed)?;
-        disk.flush().map_err(failed)
+        disk.replace_all(&self.state, &last, &StoredMembership::new(Some(last), membership), &Vote::new(term, me))
     }
 }

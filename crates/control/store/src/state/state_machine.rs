@@ -74,7 +74,6 @@ impl StateMachine {
         let entry = ring_state::Entry::decode(&command.0)
             .map_err(|e| self.disk.damaged(format!("this release cannot read log entry {index}: {e}")))?;
         let applied = self.state.apply(Revision(index), &entry);
-        self.disk.check_version(self.state.cluster_version()).map_err(|newer| self.disk.report_error(newer))?;
         round.revokes_access |= entry.command.revokes_access();
         round.changed.extend(applied.rows);
         Ok(EntryReply(Some(Committed { revision: applied.revision, reply: applied.reply })))
@@ -93,8 +92,8 @@ impl StateMachine {
         changed.retain(|key| !matches!(key, RowKey::Event(..)) || self.state.row(key).is_some() || before.row(key).is_some());
         self.rows.add(Loaded { state: self.state.clone(), applied: self.applied, membership: self.membership.clone() }, &changed);
         // After a crash, a member answers stale reads before a leader commits its last batch again.
-        // A start also reads the two rows of the cluster before it applies the log.
-        if revokes_access || changed.iter().any(|key| matches!(key, RowKey::Meta | RowKey::Level)) {
+        // A start also reads the row of the cluster before it applies the log.
+        if revokes_access || changed.iter().any(|key| matches!(key, RowKey::Meta)) {
             Arc::clone(&self.rows).write().await?;
             self.flusher.sync().await?;
         }
@@ -178,7 +177,6 @@ fn install(disk: &Disk, snapshots: &Snapshots, meta: &SnapshotMeta, snapshot: &S
     });
     let header = read.map_err(|e| disk.damaged(e))?;
     let state = State::from_rows(header.revision, rows).map_err(|e| disk.damaged(e))?;
-    disk.check_version(state.cluster_version()).map_err(|newer| disk.report_error(newer))?;
     disk.put_applied(&mut batch, meta.last_log_id.as_ref(), &meta.last_membership, header.revision);
     snapshots.replace_current(snapshot, meta).map_err(|e| disk.report_error(e))?;
     disk.write(batch)?;

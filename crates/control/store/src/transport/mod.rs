@@ -5,4 +5,3 @@ pub(crate) mod network;
 pub(crate) mod peers;
 pub(crate) mod probe;
 pub(crate) mod service;
-mod vote_request;

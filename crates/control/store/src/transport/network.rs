@@ -26,7 +26,6 @@ use crate::raft::types::{LogId, Peer, Types, Vote};
 use crate::snapshot::SnapshotFile;
 use crate::transport::append_stream::{Window, append_requests};
 use crate::transport::peers::{ChannelKind, Client, Peers};
-use crate::transport::vote_request;
 
 /// Size of one part of a snapshot.
 const PIECE_BYTES: usize = 1 << 20;
@@ -116,7 +115,7 @@ impl PeerConnection {
 
     /// Requests a vote. It always uses the control channel.
     async fn request_vote(&self, rpc: VoteRequest<Types>, within: Duration, pre: bool) -> Result<VoteResponse<Types>, RpcError> {
-        let message = self.peers.addressed_request(self.target, vote_request::encode(&rpc));
+        let message = self.peers.addressed_request(self.target, codec::vote_request_to(&rpc));
         let call = async move |mut client: Client| if pre { client.pre_vote(message).await } else { client.vote(message).await };
         let reply = self.call(ChannelKind::Control, RPCTypes::Vote, within, call).await?;
         let vote = vote_from(reply.vote).map_err(unreadable)?;
@@ -223,10 +222,15 @@ fn append_result(reply: wire::AppendReply) -> Result<AppendResult<Types>, CodecE
 fn pieces(vote: &Vote, file: SnapshotFile) -> impl Stream<Item = wire::SnapshotPiece> + Send + 'static {
     use wire::snapshot_piece::Piece;
     let opening = wire::SnapshotOpening { vote: Some(vote_to(vote)), bytes: file.bytes };
-    let data = stream::unfold((file, 0), async |(file, offset)| {
+    let data = file_pieces(file).map(Piece::Data);
+    stream::once(async move { Piece::Opening(opening) }).chain(data).map(|piece| wire::SnapshotPiece { piece: Some(piece) })
+}
+
+pub(crate) fn file_pieces(file: SnapshotFile) -> impl Stream<Item = Bytes> + Send + 'static {
+    stream::unfold((file, 0), async |(file, offset)| {
         let read = tokio::task::spawn_blocking(move || (read_piece(&file, offset), file)).await;
         match read {
-            Ok((Ok(piece), file)) if !piece.is_empty() => Some((Piece::Data(piece.clone()), (file, offset + piece.len() as u64))),
+            Ok((Ok(piece), file)) if !piece.is_empty() => Some((piece.clone(), (file, offset + piece.len() as u64))),
             Ok((Ok(_), _)) | Err(_) => None,
             // The receiver rejects an incomplete snapshot.
             Ok((Err(error), file)) => {
@@ -234,8 +238,7 @@ fn pieces(vote: &Vote, file: SnapshotFile) -> impl Stream<Item = wire::SnapshotP
                 None
             }
         }
-    });
-    stream::once(async move { Piece::Opening(opening) }).chain(data).map(|piece| wire::SnapshotPiece { piece: Some(piece) })
+    })
 }
 
 fn read_piece(file: &SnapshotFile, offset: u64) -> std::io::Result<Bytes> {

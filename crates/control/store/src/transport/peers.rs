@@ -8,7 +8,6 @@ use std::time::Duration;
 use futures::future::join_all;
 use ring_proto::raft::v1 as wire;
 use ring_proto::raft::v1::raft_service_client::RaftServiceClient;
-use ring_state::SUPPORTED_VERSION;
 use ring_types::{ClusterId, ClusterIncarnation, DataFormat, MemberId};
 use tokio::time::timeout;
 use tonic::metadata::MetadataMap;
@@ -30,6 +29,8 @@ const CLUSTER: &str = "ring-cluster";
 /// Header with the incarnation. It is absent in the first one.
 const GENERATION: &str = "ring-generation";
 const FROM: &str = "ring-from";
+/// Header with the receiver and the data format, as `MEMBER/FORMAT`. Each program compares all of it, so one with another format
+/// refuses the call. Only a ping omits the format, because it asks for it.
 const TO: &str = "ring-to";
 
 /// The purpose of a channel.
@@ -98,18 +99,21 @@ impl Peers {
     }
 
     pub(crate) async fn client(&self, to: u64, joined_at: &str, channel_kind: ChannelKind) -> Result<Client, ConnectError> {
+        let channel = self.channel(to, joined_at, channel_kind).await?;
+        Ok(Client::new(channel).max_decoding_message_size(MESSAGE_LIMIT).max_encoding_message_size(MESSAGE_LIMIT))
+    }
+
+    pub(crate) async fn channel(&self, to: u64, joined_at: &str, channel_kind: ChannelKind) -> Result<Channel, ConnectError> {
         let address = self.member_address(to, joined_at);
         let known =
             self.channels.lock().get(&(to, channel_kind)).filter(|(at, _)| *at == address).map(|(_, channel)| channel.clone());
-        let channel = if let Some(channel) = known {
-            channel
-        } else {
-            let connected = self.connector.connect(MemberId(to), &address).await;
-            let channel = connected.inspect_err(|_| self.forget_address(to, &address))?;
-            self.channels.lock().insert((to, channel_kind), (address, channel.clone()));
-            channel
-        };
-        Ok(Client::new(channel).max_decoding_message_size(MESSAGE_LIMIT).max_encoding_message_size(MESSAGE_LIMIT))
+        if let Some(channel) = known {
+            return Ok(channel);
+        }
+        let connected = self.connector.connect(MemberId(to), &address).await;
+        let channel = connected.inspect_err(|_| self.forget_address(to, &address))?;
+        self.channels.lock().insert((to, channel_kind), (address, channel.clone()));
+        Ok(channel)
     }
 
     fn forget_address(&self, member: u64, address: &str) {
@@ -128,8 +132,12 @@ impl Peers {
         self.channels.lock().clear();
     }
 
-    /// A request with the headers that identify cluster, sender and receiver.
+    /// A request with the headers that identify cluster, sender, receiver and data format.
     pub(crate) fn addressed_request<T>(&self, to: u64, message: T) -> Request<T> {
+        self.request(with_format(to), message)
+    }
+
+    fn request<T>(&self, to: String, message: T) -> Request<T> {
         let mut request = Request::new(message);
         let mut put = |name: &'static str, value: String| {
             if let Ok(value) = value.parse() {
@@ -141,12 +149,26 @@ impl Peers {
             put(GENERATION, self.generation.to_string());
         }
         put(FROM, self.me.to_string());
-        put(TO, to.to_string());
+        put(TO, to);
         request
     }
 
-    /// Checks the headers of a received request and returns the sender. Cluster, incarnation and receiver must match.
+    /// Checks the headers of a received request and returns the sender. Cluster, incarnation, receiver and data format must
+    /// match.
     pub(crate) fn check_headers(&self, envelope: &MetadataMap) -> Result<MemberId, Status> {
+        let from = self.check_ping_headers(envelope)?;
+        if envelope.get(TO).is_none_or(|to| *to != with_format(self.me.0).as_str()) {
+            let format = DataFormat::CURRENT;
+            let message = format!(
+                "this control node has data format {format}, and control node {from} has another: run `ring host upgrade`"
+            );
+            return Err(Status::failed_precondition(message));
+        }
+        Ok(from)
+    }
+
+    /// Like [`Self::check_headers`], for a sender with any data format.
+    pub(crate) fn check_ping_headers(&self, envelope: &MetadataMap) -> Result<MemberId, Status> {
         let get = |name: &str| envelope.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
         let refuse = |message: String| Err(Status::failed_precondition(message));
         if get(CLUSTER) != self.cluster.to_string() {
@@ -164,7 +186,7 @@ impl Peers {
                 generation.map_or_else(|_| get(GENERATION).to_owned(), |other| other.to_string())
             ));
         }
-        if get(TO) != self.me.to_string() {
+        if get(TO).split('/').next() != Some(&self.me.to_string()) {
             return refuse(format!("this is control node {}, not {}", self.me, get(TO)));
         }
         let from = get(FROM).parse().map_err(|_| Status::invalid_argument("the request does not name its sender"))?;
@@ -183,13 +205,13 @@ impl Peers {
         join_all(probes).await.into_iter().flatten().collect()
     }
 
-    /// The highest cluster version that each member supports, including learners. None for members that do not respond.
+    /// The data format of each member, including learners. None for members that do not respond.
     pub(crate) async fn member_versions(&self, metrics: &Metrics) -> Vec<MemberVersion> {
         let members = metrics.membership_config.nodes().map(async |(id, peer)| {
             let speaks = if *id == self.me.0 {
-                Some(SUPPORTED_VERSION)
+                Some(DataFormat::CURRENT)
             } else {
-                self.ping(*id, &peer.address, PING).await.map(|reply| DataFormat::of(reply.level))
+                self.ping_any_format(*id, &peer.address, PING).await.map(|reply| DataFormat::of(reply.format))
             };
             MemberVersion { id: MemberId(*id), name: peer.name.clone(), supported: speaks }
         });
@@ -204,15 +226,23 @@ impl Peers {
         }
     }
 
-    /// None if the member does not respond in time.
+    /// None if the member does not respond in time, or cannot take part in Raft because it has another data format.
     pub(crate) async fn ping(&self, id: u64, address: &str, time: Duration) -> Option<wire::PingReply> {
+        self.ping_any_format(id, address, time).await.filter(|reply| reply.format == DataFormat::CURRENT.0)
+    }
+
+    async fn ping_any_format(&self, id: u64, address: &str, time: Duration) -> Option<wire::PingReply> {
         let pending_reply = async {
             let mut client = self.client(id, address, ChannelKind::Control).await.ok()?;
-            let answer = client.ping(self.addressed_request(id, wire::PingRequest {})).await.ok()?;
+            let answer = client.ping(self.request(id.to_string(), wire::PingRequest {})).await.ok()?;
             Some(answer.into_inner())
         };
         timeout(time, pending_reply).await.ok().flatten()
     }
+}
+
+fn with_format(member: u64) -> String {
+    format!("{member}/{}", DataFormat::CURRENT)
 }
 
 /// Whether a failed request has certainly not reached the other member.

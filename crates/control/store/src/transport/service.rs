@@ -12,20 +12,18 @@ use openraft::raft::{TransferLeaderError, TransferLeaderRequest, VoteRequest, Vo
 use openraft::type_config::alias::SnapshotOf;
 use ring_proto::raft::v1 as wire;
 use ring_proto::raft::v1::raft_service_server::RaftService;
-use ring_state::SUPPORTED_VERSION;
-use ring_types::MemberId;
+use ring_types::{DataFormat, MemberId};
 use tokio::fs::File;
 use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::raft::codec::{CodecError, log_id_from, log_id_to, vote_from, vote_to};
+use crate::raft::codec::{CodecError, log_id_from, log_id_to, vote_from, vote_request_from, vote_to};
 use crate::raft::dead_leader::LeaderConnection;
 use crate::raft::replica::Replica;
 use crate::raft::types::{Types, Vote};
 use crate::snapshot::{SnapshotFile, read_snapshot};
 use crate::transport::network::{append_from, append_reply};
-use crate::transport::vote_request;
 
 /// Longest time between two parts of a received snapshot.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -52,16 +50,11 @@ impl RaftEndpoint {
 
     fn check_request<T>(&self, request: Request<T>) -> Result<T, Status> {
         let from = self.replica.peers.check_headers(request.metadata())?;
-        match request.extensions().get::<PeerMember>() {
-            Some(PeerMember(known)) if *known != from => {
-                Err(Status::permission_denied(format!("the certificate belongs to control node {known}, not to {from}")))
-            }
-            _ => Ok(request.into_inner()),
-        }
+        check_sender(from, request)
     }
 
     fn read_vote_request(&self, request: Request<wire::VoteRequest>) -> Result<VoteRequest<Types>, Status> {
-        vote_request::decode(self.check_request(request)?, self.replica.metrics().vote).map_err(|e| malformed(&e))
+        vote_request_from(self.check_request(request)?).map_err(|e| malformed(&e))
     }
 
     async fn receive(&self, stream: &mut Streaming<wire::SnapshotPiece>, path: PathBuf) -> Result<Vote, Status> {
@@ -100,6 +93,15 @@ impl RaftEndpoint {
         let snapshot = SnapshotOf::<Types, _> { meta: header.meta(), snapshot: file };
         let response = self.replica.raft.install_full_snapshot(vote, snapshot).await.map_err(|e| stopped(&e))?;
         Ok(response.vote)
+    }
+}
+
+fn check_sender<T>(from: MemberId, request: Request<T>) -> Result<T, Status> {
+    match request.extensions().get::<PeerMember>() {
+        Some(PeerMember(known)) if *known != from => {
+            Err(Status::permission_denied(format!("the certificate belongs to control node {known}, not to {from}")))
+        }
+        _ => Ok(request.into_inner()),
     }
 }
 
@@ -218,10 +220,10 @@ impl RaftService for RaftEndpoint {
     }
 
     async fn ping(&self, request: Request<wire::PingRequest>) -> Reply<wire::PingReply> {
-        self.check_request(request)?;
+        check_sender(self.replica.peers.check_ping_headers(request.metadata())?, request)?;
         Ok(Response::new(wire::PingReply {
             member: self.replica.config.member.0,
-            level: SUPPORTED_VERSION.0,
+            format: DataFormat::CURRENT.0,
             voter: Some(self.replica.voter_status()),
         }))
     }

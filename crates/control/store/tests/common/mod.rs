@@ -47,10 +47,10 @@ pub(crate) struct Member {
 }
 
 fn serve(store: &Store, listener: TcpListener) -> JoinHandle<()> {
-    let service = store.raft_service();
+    let router = Server::builder().add_service(store.raft_service()).add_service(store.upgrade_service());
     let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
     tokio::spawn(async move {
-        Server::builder().add_service(service).serve_with_incoming(incoming).await.unwrap();
+        router.serve_with_incoming(incoming).await.unwrap();
     })
 }
 
