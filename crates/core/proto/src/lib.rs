@@ -12,6 +12,7 @@ mod field;
 mod host;
 mod image;
 mod ingress;
+pub mod migrate;
 mod network;
 mod node;
 mod object;

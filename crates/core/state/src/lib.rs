@@ -21,12 +21,13 @@ mod tables;
 mod update;
 mod workloads;
 
+pub use cluster::format::FormatRow;
 pub use cluster::host::{AgentRun, HostCommand, HostFingerprint, KeyDigest, NodeHost, Registration, RejectedCopy, ReplaceNode};
 pub use cluster::incarnation::{Drill, MEMBER_ID_STEP, NewIncarnation};
 pub use cluster::node_change::{NodeChange, NodeUpdate};
 pub use cluster::outage::{LostRuntime, RuntimeOutage};
 pub use cluster::remains::{DeletedVolume, Remains, RemovedNode};
-pub use cluster::version::{FormatRow, SUPPORTED_VERSION};
+
 pub use commands::action::Action;
 pub use commands::command::{ApplyConfig, ApplyDeployment, Bootstrap, Command, EnrolMember, EnrolNode, Entry, PlainCommand};
 pub use commands::refusal::{Explanation, Refusal, RefusalCode, RefusalReason};

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use ring_types::ingress::{DnsZone, IngressSettings};
 use ring_types::network::{AddressPlan, HostSuffix, Ipv4Net};
 use ring_types::{
-    ClusterId, ClusterIncarnation, Condition, DeploymentId, DeploymentStatus, Epoch, ExitStatus, Generation, Goal, Health,
+    ClusterId, ClusterIncarnation, Condition, DataFormat, DeploymentId, DeploymentStatus, Epoch, ExitStatus, Generation, Goal, Health,
     InstanceId, InstanceState, Interruption, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, Obstacle, PullProgress,
-    RequestId, Revision, SecurityLevel, Span, Specification, StopCause, Timestamp,
+    Reason, RequestId, Revision, SecurityLevel, Span, Specification, StopCause, Timestamp,
 };
 
 use crate::ingress::routed_ports;
@@ -86,8 +86,8 @@ pub struct Deployment {
     pub updated_at: Timestamp,
     /// Current status.
     pub status: DeploymentStatus,
-    /// One word for the cause of the status, such as `node_lost`, `oom_killed`, `exit_code` or `signal`. It can be empty.
-    pub reason: String,
+    /// The cause of the status, if it needs one.
+    pub reason: Option<Reason>,
     /// Explanation of the status for users. It can be empty.
     pub message: String,
     /// Problems and steps that the status does not show, sorted.
@@ -331,6 +331,12 @@ pub struct Node {
 }
 
 impl Node {
+    /// Whether the node is paused, because the program of its agent has another format than the cluster. Such an agent keeps its
+    /// instances and sends heartbeats, but it gets no assignments, and its reports wait for its upgrade.
+    pub fn has_other_format(&self) -> bool {
+        self.info.format != DataFormat::CURRENT
+    }
+
     /// The labels of the agent together with those that were set through the API.
     pub fn all_labels(&self) -> BTreeMap<String, String> {
         let mut labels = self.info.labels.clone();

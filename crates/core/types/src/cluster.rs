@@ -1,7 +1,6 @@
 //! The cluster, its nodes, and the transfers between them.
 
 pub(crate) mod data_format;
-pub(crate) mod feature;
 pub(crate) mod incarnation;
 pub(crate) mod node;
 pub(crate) mod transfer;

@@ -16,7 +16,6 @@ mod validate;
 mod values;
 
 pub use cluster::data_format::DataFormat;
-pub use cluster::feature::Feature;
 pub use cluster::incarnation::{ClusterIncarnation, ClusterIncarnationError};
 pub use cluster::node::{NodeCapacity, NodeInfo, NodeStatus, RuntimeReport};
 pub use cluster::transfer::{CopyMark, FINAL_PASS, LIVE_PASS, REPLACED_VOLUME_MARK, TransferKind, TransferPhase, VolumeNote};
@@ -28,6 +27,7 @@ pub use observation::webhook::{EventFilter, HookKind, WebhookFormat};
 pub use outcome::exit::{ExitOutcome, ExitStatus, StartFailure, UnknownExit};
 pub use outcome::health::{FailingCheck, Health};
 pub use outcome::interruption::Interruption;
+pub use outcome::reason::Reason;
 pub use outcome::start::{Obstacle, PullProgress};
 pub use outcome::status::{Condition, DeploymentStatus, Goal, InstanceState, StopCause};
 pub use released::{DeploymentSpec, Volume};

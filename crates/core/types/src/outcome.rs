@@ -3,5 +3,6 @@
 pub(crate) mod exit;
 pub(crate) mod health;
 pub(crate) mod interruption;
+pub(crate) mod reason;
 pub(crate) mod start;
 pub(crate) mod status;

@@ -10,7 +10,7 @@ use crate::ingress::RouteProtocol;
 use crate::{
     BackupMode, CheckAction, Condition, Constraint, Cpu, DependencyCondition, DeploymentStatus, EnvValue, IndexStatus,
     InstanceState, Kind, Memory, Name, NetworkMode, NodeStatus, OnNodeLoss, Overlap, Permission, Protocol, PullPolicy,
-    RuntimeKind, SecurityLevel, Span, Spread, StopCause, Timestamp, TransferKind, TransferPhase, VolumeDriver, VolumeKind,
+    Reason, RuntimeKind, SecurityLevel, Span, Spread, StopCause, Timestamp, TransferKind, TransferPhase, VolumeDriver, VolumeKind,
 };
 
 fn text(description: &str) -> ObjectBuilder {
@@ -95,6 +95,7 @@ word_schemas!(
     Permission,
     Protocol,
     PullPolicy,
+    Reason,
     RouteProtocol,
     RuntimeKind,
     SecurityLevel,

@@ -1,28 +1,28 @@
-//! The version that the control nodes of a cluster have in common.
+//! The number that says which programs can work together.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A cluster version: the newest format of log entries and rows that all control nodes support. A release supports all versions
-/// up to its own. The version of a cluster never decreases.
+/// The format of stored rows, log entries and messages between hosts, together with the rules that apply them. A program works
+/// with exactly one format, and migrates older data before it reads it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct DataFormat(pub u32);
 
 impl DataFormat {
-    /// The version of clusters that do not store one.
-    pub const FIRST: Self = Self(1);
+    /// The format of this program.
+    pub const CURRENT: Self = Self(7);
 
-    /// Converts a stored or received number. 0 means that no version was sent: the first one.
+    /// Converts a stored or received number. Format 1 is encoded as 0, like an absent field.
     pub const fn of(number: u32) -> Self {
-        if number == 0 { Self::FIRST } else { Self(number) }
+        if number == 0 { Self(1) } else { Self(number) }
     }
 }
 
 impl Default for DataFormat {
     fn default() -> Self {
-        Self::FIRST
+        Self::CURRENT
     }
 }
 

@@ -65,9 +65,8 @@ pub struct NodeInfo {
     pub hostname: String,
     /// The address of the host for other hosts. Empty if it is unknown.
     pub address: String,
-    /// The newest cluster version that the agent supports. A value above 1 is stored from cluster version 2 on.
-    #[serde(default)]
-    pub level: DataFormat,
+    /// The format of the program of the agent.
+    pub format: DataFormat,
     /// Ids of the GPUs of the host. Requires cluster version 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gpus: Vec<String>,
