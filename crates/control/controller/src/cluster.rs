@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use ring_state::{Command, State};
-use ring_store::{Changes, Committed, Leadership, MemberError, MemberVersion, ProposeError, Store, StoreStatus, Update};
+use ring_store::{Changes, Committed, Leadership, MemberError, ProposeError, Store, StoreStatus, Update};
 use ring_types::{MemberId, RequestId, Timestamp};
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -26,9 +26,6 @@ pub(crate) trait Cluster: Clone + Send + Sync + 'static {
 
     /// The members of the Raft group, as this member sees them.
     fn members(&self) -> StoreStatus;
-
-    /// The newest cluster version that each member supports.
-    async fn levels(&self) -> Vec<MemberVersion>;
 
     /// Removes a member from the Raft group.
     async fn remove_member(&self, id: MemberId) -> Result<(), MemberError>;
@@ -73,10 +70,6 @@ impl Cluster for Store {
 
     fn members(&self) -> StoreStatus {
         self.status()
-    }
-
-    async fn levels(&self) -> Vec<MemberVersion> {
-        Store::member_versions(self).await
     }
 
     async fn remove_member(&self, id: MemberId) -> Result<(), MemberError> {

@@ -23,7 +23,6 @@ mod releases;
 mod supervise;
 mod timers;
 mod traffic;
-mod version_upgrade;
 mod work_queue;
 
 #[cfg(test)]
@@ -82,14 +81,6 @@ impl Controllers {
         let rotation = data_key_rotation::DataKeyRotation::new(rekeyer, options.clone());
         tasks.spawn(supervise::run_while_leader("key-rotation", cluster.clone(), stop.clone(), rotation));
         tasks.spawn(supervise::run_while_leader("ca-rotation", cluster.clone(), stop.clone(), ca_rotation::Phases));
-        if !options.hold_version {
-            tasks.spawn(supervise::run_while_leader(
-                "cluster-version",
-                cluster.clone(),
-                stop.clone(),
-                version_upgrade::VersionUpgrade { hold_file: options.hold_file.clone() },
-            ));
-        }
         if let Some(removal) = options.remove_dead_after.map(dead_member_cleanup::DeadMemberCleanup::new) {
             tasks.spawn(supervise::run_while_leader("removal", cluster.clone(), stop.clone(), removal));
         }

@@ -26,10 +26,6 @@ pub struct ControllerOptions {
     pub sweep_interval: Duration,
     /// The leader removes a voter that has not answered for this time. None disables the removal.
     pub remove_dead_after: Option<Duration>,
-    /// Keeps the current cluster version, so that a downgrade to the previous release stays possible.
-    pub hold_version: bool,
-    /// Has the same effect while it exists.
-    pub hold_file: Option<std::path::PathBuf>,
     /// Delay before a failed proposal is repeated.
     pub retry_delay: Duration,
 }
@@ -45,8 +41,6 @@ impl Default for ControllerOptions {
             rollout_deadline: ring_state::limits::ROLLOUT_DEADLINE,
             sweep_interval: Duration::from_secs(30),
             remove_dead_after: None,
-            hold_version: false,
-            hold_file: None,
             retry_delay: Duration::from_millis(200),
         }
     }

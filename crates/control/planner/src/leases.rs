@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use ring_state::{LostRuntime, Node, NodeChange, State};
-use ring_types::{Epoch, Feature, NodeId, NodeStatus, RuntimeKind, Span, Timestamp};
+use ring_types::{Epoch, NodeId, NodeStatus, RuntimeKind, Span, Timestamp};
 
 /// Nodes count as lost together if they became lost within this many grace periods.
 const COMMON_LOSS_PERIODS: u64 = 10;
@@ -88,7 +88,7 @@ pub fn check_leases(
         };
         let fresh = leader_since.max(since);
         let last_heartbeat = heartbeat.map_or(fresh, |contact| contact.received_at.max(fresh));
-        let noted = Some(last_heartbeat).filter(|_| state.has(Feature::UnreachableSince));
+        let noted = Some(last_heartbeat);
         let pause_end = last_heartbeat + state.heartbeat_pause();
         let (suspect, lost) = (pause_end + options.unreachable_after, pause_end + options.lost_after);
         if now >= lost {
@@ -142,7 +142,7 @@ impl LeaseCheck {
         now: Timestamp,
         options: &LeaseOptions,
     ) {
-        let ready = || state.nodes().filter(|node| node.status == NodeStatus::Ready);
+        let ready = || state.nodes().filter(|node| node.is_in_service());
         let mut affected = BTreeMap::<_, Vec<_>>::new();
         for node in ready() {
             for outage in &node.outages {

@@ -30,7 +30,6 @@ mod plan_builder;
 mod preview;
 pub mod problems;
 mod rebalance;
-mod released;
 mod status;
 pub mod transfers;
 mod update;

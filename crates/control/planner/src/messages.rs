@@ -6,8 +6,8 @@ pub(crate) mod canary;
 
 use ring_state::{Deployment, PlacementFailure, RejectedNodes, RejectionReason, State};
 use ring_types::{
-    Cpu, DeploymentId, ExitOutcome, Feature, Interruption, Memory, Name, NodeId, NodeStatus, Obstacle, Prerequisite, Probe,
-    PullProgress, RestartPolicy, RuntimeKind, Span, Specification, StartFailure, UnknownExit,
+    Cpu, DeploymentId, ExitOutcome, Interruption, Memory, Name, NodeId, Obstacle, Prerequisite, Probe, PullProgress,
+    RestartPolicy, RuntimeKind, Span, Specification, StartFailure, UnknownExit,
 };
 
 use crate::placement::Improvement;
@@ -161,22 +161,18 @@ pub(crate) fn unknown_exit(reason: UnknownExit) -> &'static str {
 }
 
 /// Combines the message of the runtime for a failed start with the next step.
-pub(crate) fn start_failure(cause: StartFailure, obstacle: Obstacle, detail: &str) -> String {
+pub(crate) fn start_failure(spec: &Specification, cause: StartFailure, obstacle: Obstacle, detail: &str) -> String {
     let advice = match cause {
         _ if obstacle == Obstacle::UnknownUser => "correct the field user, or add the user; ring retries with growing delays",
         _ if obstacle == Obstacle::UploadConflict => "ring retries with growing delays",
-        StartFailure::ImageNotFound | StartFailure::ImagePull
-            if detail.contains("ring image push") || detail.contains("stored image") =>
-        {
+        StartFailure::ImageNotFound | StartFailure::ImagePull if spec.stored_image().is_some() => {
             "ring retries with growing delays"
         }
         StartFailure::ImageNotFound => "check the name and tag of the image; ring retries with growing delays",
         StartFailure::ImagePull => "check registry and credentials; ring retries with growing delays",
         StartFailure::Create => "check command, user and resources; ring retries with growing delays",
-        StartFailure::Network if detail.starts_with("network '") || detail.contains("cluster network") => {
-            "ring retries with growing delays"
-        }
-        StartFailure::Network => "free the port or publish another one; ring retries with growing delays",
+        StartFailure::Network if spec.ports.is_empty() => "ring retries with growing delays",
+        StartFailure::Network => "if a port is in use, free it or publish another one; ring retries with growing delays",
         StartFailure::Config => "check the secrets and configs that it uses; ring retries with growing delays",
         StartFailure::FileSystem => "check volumes and disk space on the node; ring retries with growing delays",
         StartFailure::Cancelled => "ring stopped it before it started",
@@ -221,12 +217,9 @@ pub(crate) fn no_available_node() -> String {
     "all matching nodes are unreachable, cordoned or drained: see `ring node list`".to_owned()
 }
 
-/// The start of the constraints that a placement group implies.
-const GROUP_RULE: &str = "placement group '";
-
-/// A rule of a placement group, as a constraint that all releases can read.
+/// A rule of a placement group that excludes a node.
 pub(crate) fn group_rule(group: &str, rule: &str) -> RejectionReason {
-    RejectionReason::Constraint(format!("{GROUP_RULE}{group}' {rule}"))
+    RejectionReason::Group(format!("placement group '{group}' {rule}"))
 }
 
 /// The worker has no replicas.
@@ -336,8 +329,8 @@ pub(crate) fn not_placed(state: &State, failure: &PlacementFailure, deployment: 
     let volumes = state.slot_volumes(deployment, slot.unwrap_or(0)).filter(|one| one.used && one.node.is_some_and(is_there));
     let volumes: Vec<_> = volumes.collect();
     let slot = slot.filter(|_| deployment.desired_replicas() > 1).map_or_else(String::new, |slot| format!(" --slot {slot}"));
-    let is_working = holder.is_some_and(|on| on.status == NodeStatus::Ready && on.drain.is_none() && on.outages.is_empty());
-    if let Some(volume) = volumes.first().filter(|_| is_working && state.has(Feature::VolumeLineage)) {
+    let is_working = holder.is_some_and(|on| on.is_in_service() && on.drain.is_none() && on.outages.is_empty());
+    if let Some(volume) = volumes.first().filter(|_| is_working) {
         return format!(
             "{text}; it waits for that node; to take the data elsewhere, run `ring volume move {namespace}/{}`",
             volume.name
@@ -395,12 +388,12 @@ fn describe_rejection(one: &RejectedNodes) -> String {
         RejectionReason::NotReady => format!("agent unreachable {on}"),
         RejectionReason::Cordoned => format!("new instances disabled by a cordon {on}"),
         RejectionReason::RuntimeMissing(kind) => format!("runtime {kind} not available {on}"),
-        RejectionReason::Constraint(text) if text.starts_with(GROUP_RULE) => text.clone(),
+        RejectionReason::Group(text) => text.clone(),
         RejectionReason::Constraint(text) => format!("constraint {text} not met {on}"),
         RejectionReason::Cpu(gap) => format!("insufficient cpu {on} ({} short)", Cpu(*gap)),
         RejectionReason::Memory(gap) => format!("insufficient memory {on} ({} short)", whole_mebibytes(*gap)),
         RejectionReason::Gpus(gap) => format!("insufficient GPUs {on} ({gap} short)"),
-        RejectionReason::AgentTooOld => format!("agent release too old {on}"),
+        RejectionReason::OtherFormat => format!("ring has another format {on} (run `ring host upgrade`)"),
         RejectionReason::Full => format!("instance limit reached {on}"),
         RejectionReason::Port(port) => format!("port {port} in use {on}"),
         RejectionReason::Volume { volume, node: Some(node) } => {

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use ring_state::{Deployment, Instance, Node, State, limits, may_run};
-use ring_types::{DeploymentId, DeploymentStatus, Goal, InstanceId, InstanceState, Kind, NodeId, NodeStatus};
+use ring_types::{DeploymentId, DeploymentStatus, Goal, InstanceId, InstanceState, Kind, NodeId};
 
 use crate::deployment::view;
 use crate::messages;
@@ -108,7 +108,7 @@ impl<'a> MovableDeployment<'a> {
         let mut counts: Vec<_> = counts.into_iter().collect();
         counts.sort_by_key(|(node, count)| (std::cmp::Reverse(*count), *node));
         // Instances on a cordoned node stay there.
-        let open = |node: &&Node| node.status == NodeStatus::Ready && node.schedulable;
+        let open = |node: &&Node| node.is_in_service() && node.schedulable;
         counts.iter().filter_map(|(node, _)| state.node(*node)).map(AsRef::as_ref).filter(open).collect()
     }
 }

@@ -1,7 +1,7 @@
 //! Derives the status of a deployment from its instances.
 
 use ring_state::{Action, Cause, Deployment, Phase, PlacementFailure, State, Verdict};
-use ring_types::{Condition, DeploymentStatus, ExitOutcome, ExitStatus, Goal, InstanceState, Obstacle, StartFailure};
+use ring_types::{Condition, DeploymentStatus, ExitStatus, Goal, InstanceState, Obstacle, Reason, Specification, StartFailure};
 
 use crate::deployment::DeploymentPlanner;
 use crate::deployment::dependencies::UnmetDependency;
@@ -14,7 +14,7 @@ use crate::plan_builder::PlanBuilder;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DerivedStatus {
     pub(crate) status: DeploymentStatus,
-    pub(crate) reason: String,
+    pub(crate) reason: Option<Reason>,
     pub(crate) message: String,
     pub(crate) conditions: Vec<Condition>,
     pub(crate) exit: Option<ExitStatus>,
@@ -50,12 +50,12 @@ impl Finding {
 impl DerivedStatus {
     /// Creates a status without a reason.
     pub(crate) fn without_reason(status: DeploymentStatus) -> Self {
-        Self { status, reason: String::new(), message: String::new(), conditions: Vec::new(), exit: None, finding: None }
+        Self { status, reason: None, message: String::new(), conditions: Vec::new(), exit: None, finding: None }
     }
 
     /// Creates a status with a reason and a message.
-    pub(crate) fn with_reason(status: DeploymentStatus, reason: &str, message: String) -> Self {
-        Self { reason: reason.to_owned(), message, ..Self::without_reason(status) }
+    pub(crate) fn with_reason(status: DeploymentStatus, reason: Reason, message: String) -> Self {
+        Self { reason: Some(reason), message, ..Self::without_reason(status) }
     }
 
     /// Adds the meaning of the status.
@@ -67,13 +67,13 @@ impl DerivedStatus {
     pub(crate) fn not_placed(status: DeploymentStatus, failure: &PlacementFailure, planner: &DeploymentPlanner<'_, '_>) -> Self {
         let finding =
             if failure.needs_user() { Finding::needs_user(Cause::NoNode) } else { Finding::progressing(Cause::NoCapacity) };
-        Self::with_reason(status, "not_placed", messages::not_placed(planner.state, failure, planner.deployment))
+        Self::with_reason(status, Reason::NotPlaced, messages::not_placed(planner.state, failure, planner.deployment))
             .with_finding(finding)
     }
 
     /// The status of a deployment whose secret, config or volume does not exist.
     pub(crate) fn lacks(missing: &MissingReference) -> Self {
-        Self::with_reason(DeploymentStatus::ConfigError, StartFailure::Config.as_str(), missing.to_string())
+        Self::with_reason(DeploymentStatus::ConfigError, Reason::Config, missing.to_string())
             .with_finding(Finding::needs_user(Cause::ReferenceMissing))
     }
 
@@ -82,7 +82,7 @@ impl DerivedStatus {
         let for_job = state.finishing_job(deployment).map(|job| messages::waits_for_job(job));
         let finding = Finding::progressing(if for_job.is_some() { Cause::Queued } else { Cause::Predecessor });
         let message = for_job.unwrap_or_else(|| "waits until the deployment it replaces has stopped".to_owned());
-        Self::with_reason(DeploymentStatus::Pending, "replacing", message).with_finding(finding)
+        Self::with_reason(DeploymentStatus::Pending, Reason::Replacing, message).with_finding(finding)
     }
 
     /// The status of a deployment with an unfulfilled dependency.
@@ -104,11 +104,11 @@ impl DerivedStatus {
     pub(crate) fn recorded(deployment: &Deployment) -> Self {
         Self {
             status: deployment.status,
-            reason: deployment.reason.clone(),
+            reason: deployment.reason,
             message: deployment.message.clone(),
             conditions: deployment.conditions.clone(),
             exit: deployment.exit.clone(),
-            finding: deployment.verdict.and_then(|verdict| Some(Finding::new(verdict.phase, verdict.cause?))),
+            finding: deployment.verdict.cause.map(|cause| Finding::new(deployment.verdict.phase, cause)),
         }
     }
 
@@ -117,7 +117,7 @@ impl DerivedStatus {
         let runtime = deployment.spec.runtime;
         let mut nodes = views.iter().filter(|view| view.is_live()).filter_map(|view| state.node(view.node));
         if let Some(node) = nodes.find(|node| node.outage(runtime).is_some()).filter(|_| self.message.is_empty()) {
-            "runtime_unavailable".clone_into(&mut self.reason);
+            self.reason = Some(Reason::RuntimeUnavailable);
             self.message = messages::runtime_outage(runtime, &node.name);
         }
     }
@@ -134,19 +134,30 @@ impl DerivedStatus {
     }
 
     /// Records the status and the verdict if one of them has changed.
-    pub(crate) fn record(mut self, deployment: &Deployment, verdict: Option<Verdict>, out: &mut PlanBuilder) {
+    pub(crate) fn record(mut self, deployment: &Deployment, verdict: Verdict, out: &mut PlanBuilder) {
         self.conditions.sort_unstable();
         self.conditions.dedup();
         if self == (Self { finding: self.finding, ..Self::recorded(deployment) }) && verdict == deployment.verdict {
             return;
         }
         let Self { status, reason, message, conditions, exit, finding: _ } = self;
-        out.push_reserved(Action::SetStatus { deployment: deployment.id, status, reason, message, conditions, exit, verdict });
+        out.push_reserved(Action::SetStatus {
+            deployment: deployment.id,
+            status,
+            reason,
+            message,
+            conditions,
+            exit,
+            verdict: Some(verdict),
+        });
     }
 }
 
 /// Returns the status for a failed start.
-pub(crate) fn from_start_failure((cause, obstacle, message): (StartFailure, Obstacle, &str)) -> DerivedStatus {
+pub(crate) fn from_start_failure(
+    spec: &Specification,
+    (cause, obstacle, message): (StartFailure, Obstacle, &str),
+) -> DerivedStatus {
     let status = match cause {
         StartFailure::ImageNotFound | StartFailure::ImagePull => DeploymentStatus::ImagePullBackOff,
         StartFailure::Create => DeploymentStatus::CreateContainerError,
@@ -161,18 +172,8 @@ pub(crate) fn from_start_failure((cause, obstacle, message): (StartFailure, Obst
         Obstacle::UploadConflict => Finding::failed(Cause::UploadConflict),
         Obstacle::Other => Finding::progressing(Cause::StartFailed),
     };
-    DerivedStatus::with_reason(status, cause.as_str(), messages::start_failure(cause, obstacle, message)).with_finding(finding)
-}
-
-/// Returns the reason for an unsuccessful end.
-pub(crate) fn exit_reason(outcome: &ExitOutcome) -> &'static str {
-    match outcome {
-        ExitOutcome::Code(_) | ExitOutcome::CommandError { .. } => "exit_code",
-        ExitOutcome::Signal { oom_killed: true, .. } => "oom_killed",
-        ExitOutcome::Signal { .. } => "signal",
-        ExitOutcome::NotStarted { cause, .. } => cause.as_str(),
-        ExitOutcome::Unknown(reason) => reason.as_str(),
-    }
+    DerivedStatus::with_reason(status, cause.into(), messages::start_failure(spec, cause, obstacle, message))
+        .with_finding(finding)
 }
 
 /// Returns true if an instance with the goal `run` is on a node that is not ready, or whose runtime does not answer.

@@ -32,6 +32,9 @@ pub fn check_destination(state: &State, transfer: &Transfer) -> Result<(), Strin
     if node.status != NodeStatus::Ready {
         return Err(format!("node '{}' is {}; wait until it is ready, or choose another node", node.name, node.status));
     }
+    if node.has_other_format() {
+        return Err(format!("node '{}' has another format; run `ring host upgrade`, or choose another node", node.name));
+    }
     let mut placer = Placer::new(state);
     placer.moves_data = true;
     let mut groups =
@@ -102,6 +105,7 @@ pub fn has_runtime(node: &Node, runtime: RuntimeKind) -> bool {
 /// The queued transfers that may begin, the oldest first.
 pub fn next_transfers(state: &State, now: Timestamp) -> Vec<&Arc<Transfer>> {
     let mut open: Vec<_> = state.transfers().filter(|one| one.phase.is_open() && one.work != TransferWork::Import).collect();
+    open.retain(|one| one.phase != TransferPhase::Queued || !state.waits_for_upgrade(one));
     open.sort_by_key(|one| (one.phase == TransferPhase::Queued, one.created_at));
     let mut running: BTreeMap<(NodeId, bool), Vec<&Transfer>> = BTreeMap::new();
     open.retain(|one| {
@@ -142,7 +146,7 @@ pub fn clean_up(state: &State, transfer: &Transfer, now: Timestamp) -> Option<Cl
         let is_awaited = || transfer.keeps_lock && state.transfer_users(transfer).next().is_some();
         return (age >= keep && !is_awaited()).then_some(CleanUp::Forget);
     }
-    let is_ready = |node: NodeId| state.node(node).is_some_and(|node| node.status == NodeStatus::Ready);
+    let is_ready = |node: NodeId| state.node(node).is_some_and(|node| node.is_in_service());
     let Some(source) = transfer.source().filter(|_| transfer.phase == TransferPhase::Succeeded) else {
         return is_ready(transfer.node).then_some(CleanUp::New(transfer.node));
     };

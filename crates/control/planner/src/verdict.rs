@@ -1,7 +1,7 @@
 //! Derives the verdict of a deployment. No other code decides whether a deployment is done.
 
 use ring_state::{Cause, Phase, Verdict};
-use ring_types::{Condition, DeploymentStatus, ExitStatus, Feature, Goal, InstanceState, Kind};
+use ring_types::{Condition, DeploymentStatus, ExitStatus, Goal, InstanceState, Kind};
 
 use crate::deployment::DeploymentPlanner;
 use crate::status::{DerivedStatus, Finding};
@@ -11,17 +11,12 @@ impl DeploymentPlanner<'_, '_> {
     /// Records the status and the verdict, if they have changed.
     pub(crate) fn record_status(&mut self, mut derived: DerivedStatus) {
         derived.explain_pull(self.state, &self.views);
-        let verdict = self.is_judged().then(|| self.verdict(&derived));
+        let verdict = self.verdict(&derived);
         derived.record(self.deployment, verdict, self.out);
     }
 
-    /// A job that has ended before the upgrade gets no verdict, because there can be 100,000 of them, and its status is final.
-    fn is_judged(&self) -> bool {
-        self.state.has(Feature::Verdicts) && (self.deployment.verdict.is_some() || !self.deployment.is_finished_job())
-    }
-
     fn verdict(&mut self, derived: &DerivedStatus) -> Verdict {
-        let round = self.deployment.verdict_round();
+        let round = self.deployment.verdict.round;
         let (found, proven) = match self.deployment.spec.kind {
             Kind::Job => (self.of_job(derived), 0),
             Kind::Worker => {

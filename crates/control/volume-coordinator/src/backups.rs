@@ -8,19 +8,14 @@ use ring_proto::agent::v1::volume_stream::{Backup, Restore, Work};
 use ring_proto::agent::v1::{NewData, VolumeData};
 use ring_state::TransferCommand;
 use ring_types::TransferPhase::{Final, Stopping, Succeeded};
-use ring_types::{BackupLocation, BackupPolicy, Feature, Name, Retention, RuntimeKind, Span, VolumeNote};
+use ring_types::{BackupLocation, BackupPolicy, Name, RuntimeKind, Span, VolumeNote};
 
 use crate::cluster::Result;
 use crate::run::Run;
 use crate::stream::{SILENCE_LIMIT, Stream, new_data, old_data, volume_data};
 
 pub(crate) async fn back_up(run: &Run, policy: &BackupPolicy, deployment: &str, check_part: u32) -> Result<()> {
-    let (state, mut policy) = (run.cluster.store.local_state(), policy.clone());
-    let is_old_agent = state.node(run.transfer.node).is_some_and(|node| !node.info.level.has(Feature::VolumeLineage));
-    if is_old_agent && state.has(Feature::VolumeLineage) {
-        // This agent would count the backups of earlier data and of other modes.
-        policy.keep = Retention::default();
-    }
+    let state = run.cluster.store.local_state();
     let limit = policy.max_pause.map_or(Duration::ZERO, Span::duration) + SILENCE_LIMIT;
     let folder = state.backup_target(&policy.target).filter(|target| matches!(target.location, BackupLocation::Folder { .. }));
     for copy in &run.transfer.volumes {
@@ -37,7 +32,7 @@ pub(crate) async fn back_up(run: &Run, policy: &BackupPolicy, deployment: &str, 
             deployment: deployment.to_owned(),
             check_part,
             content,
-            confirms: !is_old_agent,
+            confirms: true,
         };
         follow(run, old_data(&state, &run.transfer, copy), Work::Backup(backup), limit).await?;
     }
@@ -78,22 +73,15 @@ async fn replace(run: &Run) -> Result<()> {
 
 /// The agent repeats its progress each second, so `limit` applies to the time without a change.
 async fn follow(run: &Run, volume: VolumeData, work: Work, limit: Duration) -> Result<()> {
-    let confirms = matches!(&work, Work::Backup(backup) if backup.confirms);
+    let confirms = matches!(&work, Work::Backup(_));
     let mut stream = Stream::open(&run.cluster, run.transfer.node, volume, work).await?;
-    let state = run.cluster.store.local_state();
-    let agent = state.node(run.transfer.node).map(|node| node.info.level);
-    let names_damage = state.has(Feature::TypedCauses) && agent.is_some_and(|level| level.has(Feature::TypedCauses));
-    drop(state);
-    if names_damage {
-        record_damage(run, false).await?;
-    }
     let (mut is_stored, mut changed_at) = (false, Instant::now());
     let after_backup = |error| format!("the backup is stored, but its check or retention has failed: {error}");
     while let Some(note) = stream.note().await.map_err(|error| if is_stored { after_backup(error) } else { error })? {
         let (bytes, total) = match note {
             VolumeNote::Progress { bytes, total } if !is_stored => (bytes, total),
             VolumeNote::Backup(stored) => {
-                let is_unverified = stored.is_unverified() && run.cluster.store.local_state().has(Feature::VolumeLineage);
+                let is_unverified = stored.is_unverified();
                 run.cluster.commit(TransferCommand::NoteStored { id: run.transfer.id, backup: stored.id, is_unverified }).await?;
                 is_stored = true;
                 if confirms {
@@ -101,8 +89,8 @@ async fn follow(run: &Run, volume: VolumeData, work: Work, limit: Duration) -> R
                 }
                 (stored.bytes, stored.bytes)
             }
-            VolumeNote::Damage if names_damage => {
-                record_damage(run, true).await?;
+            VolumeNote::Damage => {
+                record_damage(run).await?;
                 continue;
             }
             VolumeNote::Waiting { cause } => {
@@ -126,8 +114,8 @@ async fn follow(run: &Run, volume: VolumeData, work: Work, limit: Duration) -> R
 }
 
 /// The failure of the transfer takes the flag from its progress, so this report must not get lost.
-async fn record_damage(run: &Run, is_damage: bool) -> Result<()> {
-    run.progress.send_modify(|progress| progress.is_damage = Some(is_damage));
+async fn record_damage(run: &Run) -> Result<()> {
+    run.progress.send_modify(|progress| progress.is_damage = true);
     let progress = run.progress.borrow().clone();
     run.cluster.commit(TransferCommand::Report { id: run.transfer.id, progress }).await.map(drop)
 }

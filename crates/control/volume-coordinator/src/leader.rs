@@ -16,7 +16,6 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::{Cluster, Result};
-use crate::marks::keeps_marks;
 use crate::run::Run;
 use crate::stream::{new_data, old_data};
 use crate::{backups, moves, snapshots};
@@ -127,6 +126,7 @@ impl Leader {
                     continue;
                 }
                 _ if !transfer.phase.is_open() => continue,
+                (_, TransferKind::Backup) if state.waits_for_upgrade(transfer) => continue,
                 (_, TransferKind::Backup) => {
                     self.spawn(subject, execute(self.cluster.clone(), transfer.clone()));
                     continue;
@@ -143,7 +143,7 @@ impl Leader {
 
     fn needs_survey(&self, state: &State, node: &Node) -> bool {
         state.incarnation() != ClusterIncarnation::FIRST
-            && keeps_marks(state, node)
+            && node.is_in_service()
             && ring_support::lock(&self.surveyed).get(&node.id) != Some(&node.epoch)
     }
 
@@ -169,7 +169,7 @@ impl Leader {
             |one: &Volume| state.open_transfer(&one.namespace, &one.name).is_some_and(|open| open.kind() != TransferKind::Backup);
         let reachable = unmarked
             .filter(|one| !is_replaced(one))
-            .filter_map(|one| state.node(one.node?).filter(|node| keeps_marks(state, node)).map(|node| (node.id, one.clone())));
+            .filter_map(|one| state.node(one.node?).filter(|node| node.is_in_service()).map(|node| (node.id, one.clone())));
         for (node, volume) in reachable.take(NEW_MARK_TASKS).collect::<Vec<_>>() {
             let cluster = self.cluster.clone();
             self.spawn(subject(&volume), async move {

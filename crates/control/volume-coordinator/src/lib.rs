@@ -21,6 +21,5 @@ mod target_folders;
 pub use cluster::Cluster;
 pub use images::fetch_ahead;
 pub use leader::{IMPORT_REPORT_INTERVAL, run};
-pub use marks::keeps_marks;
 pub use repository::{BucketKeys, verify_target};
 pub use stream::{new_data, stream_request, volume_data};

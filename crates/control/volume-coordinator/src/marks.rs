@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ring_state::{Command, HostCommand, Node, State, Volume};
-use ring_types::{ClusterIncarnation, CopyMark, Feature, NodeId, NodeStatus};
+use ring_state::{Command, HostCommand, State, Volume};
+use ring_types::{ClusterIncarnation, CopyMark, NodeId};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -13,11 +13,6 @@ use crate::run::Run;
 use crate::stream::volume_data;
 
 pub(crate) const SURVEY_TIMEOUT: Duration = Duration::from_secs(4);
-
-/// Whether a node can be asked about marks now.
-pub fn keeps_marks(state: &State, node: &Node) -> bool {
-    node.status == NodeStatus::Ready && state.has(Feature::VolumeLineage) && node.info.level.has(Feature::VolumeLineage)
-}
 
 impl Cluster {
     /// The marks of this cluster on a host.
@@ -39,7 +34,7 @@ impl Cluster {
     /// Searches all hosts of a restored cluster at once, before a user gives up data that one of them can have.
     pub async fn survey_all(&self) {
         let state = self.store.local_state();
-        let nodes = state.nodes().filter(|node| state.incarnation() != ClusterIncarnation::FIRST && keeps_marks(&state, node));
+        let nodes = state.nodes().filter(|node| state.incarnation() != ClusterIncarnation::FIRST && node.is_in_service());
         let mut tasks = JoinSet::new();
         for (cluster, node) in nodes.map(|node| (self.clone(), node.id)) {
             tasks.spawn(async move { cluster.survey(node).await });
@@ -75,7 +70,7 @@ impl Run {
         for (old, new) in
             self.transfer.volumes.iter().filter_map(|copy| Some((state.volume(copy.old?)?, self.transfer.successor(copy))))
         {
-            let node = old.node.and_then(|id| state.node(id)).filter(|node| keeps_marks(&state, node));
+            let node = old.node.and_then(|id| state.node(id)).filter(|node| node.is_in_service());
             let Some((node, mark)) = node.zip(state.copy_mark(old)) else { continue };
             let marked =
                 self.cluster.agents.mark_volume(node.id, volume_data(old), &CopyMark { replaced_by: Some(new), ..mark }).await;

@@ -149,8 +149,6 @@ impl Stream {
 fn describe(node: &str, error: AgentRequestError) -> String {
     match error {
         AgentRequestError::Refused(reason) => format!("node '{node}': {reason}"),
-        // An agent that does not know volume streams looks for an instance.
-        AgentRequestError::NotFound => format!("the agent of node '{node}' is too old to copy volumes; upgrade it"),
         other => format!("node '{node}': {other}; try again when it is ready"),
     }
 }

@@ -6,12 +6,12 @@ use std::time::Duration;
 use ring_restic::{Access, KnownFolders, Progress, Target};
 use ring_state::BackupCommand;
 use ring_support::threads;
-use ring_types::{BackupLocation, Feature, Name};
+use ring_types::{BackupLocation, Name};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::cluster::Cluster;
-use crate::marks::{SURVEY_TIMEOUT, keeps_marks};
+use crate::marks::SURVEY_TIMEOUT;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// A user can mount the disk later, so the hosts look again after this many intervals, until one of them has a mount.
@@ -35,7 +35,7 @@ pub(crate) async fn survey(cluster: Cluster, folders: KnownFolders) {
             if seen.insert((path.clone(), target.created_at, None)) {
                 tasks.spawn(look(cluster.clone(), folders.clone(), path.clone()));
             }
-            for node in state.nodes().filter(|node| leads && keeps_marks(&state, node)).map(|node| node.id) {
+            for node in state.nodes().filter(|node| leads && node.is_in_service()).map(|node| node.id) {
                 if seen.insert((path.clone(), target.created_at, Some(node))) {
                     tasks.spawn(ask(cluster.clone(), node, target.name.clone()));
                 }
@@ -63,7 +63,7 @@ impl Cluster {
     /// Asks all agents for their mounts of a folder, so that a backup that follows at once knows them.
     pub async fn survey_folder(&self, target: &Name) {
         let state = self.store.local_state();
-        let nodes = state.nodes().filter(|node| keeps_marks(&state, node));
+        let nodes = state.nodes().filter(|node| node.is_in_service());
         let tasks: JoinSet<()> = nodes.map(|node| ask(self.clone(), node.id, target.clone())).collect();
         // The leader asks a slow node again.
         let _ = timeout(SURVEY_TIMEOUT, tasks.join_all()).await;
@@ -73,7 +73,7 @@ impl Cluster {
     pub(crate) async fn note_mount(&self, location: &BackupLocation, depth: u32) {
         let state = self.store.local_state();
         for target in state.backup_targets() {
-            if target.location == *location && target.mount_depth < depth && state.has(Feature::VolumeLineage) {
+            if target.location == *location && target.mount_depth < depth {
                 let _ =
                     self.propose(BackupCommand::NoteMount { name: target.name.clone(), location: location.clone(), depth }).await;
             }

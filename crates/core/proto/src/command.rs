@@ -1,18 +1,14 @@
 //! Conversion of log entries: commands and actions.
 
 use ring_state::{
-    Action, ApplyConfig, ApplyDeployment, ApplySecret, AuditedCommand, Bootstrap, CaConfirm, CaStep, Command, CreateVolume,
-    EnrolMember, EnrolNode, Entry, LostRuntime, MigrationRequest, NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate,
-    PlacementNote, PlainCommand, Rebalance, Rekey, RekeyedValue, ReplaceDeployment, RunSchedule, SealedValue, TokenRotation,
-    TokenUse, UserUpdate,
+    Action, ApplyConfig, ApplyDeployment, ApplySecret, AuditedCommand, CaConfirm, CaStep, Command, CreateVolume, EnrolMember,
+    EnrolNode, Entry, LostRuntime, MigrationRequest, NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate, PlacementNote,
+    PlainCommand, Rebalance, Rekey, RekeyedValue, ReplaceDeployment, RunSchedule, SealedValue, TokenRotation, TokenUse,
+    UserUpdate,
 };
 
 message! {
     Entry => Entry { at, request, command }
-    Bootstrap => Bootstrap {
-        cluster, ca_certificate, ca_key_sealed, member_name, address, api_address, admin, admin_password_hash,
-        data_key_sealed, level,
-    }
     ApplyConfig => ApplyConfig { id, namespace, name, data, binary, labels }
     ApplyDeployment => ApplyDeployment { id, spec, registry_password, volumes, rerun, repeat, confirms_retention, source }
     ApplySecret => ApplySecret { id, namespace, name, sealed, key, digest, equal_to }
@@ -84,7 +80,6 @@ oneof! {
             RecordAudit { records },
             SettleDataKey { key },
             Plan { actions },
-            RaiseLevel { level },
         }
         tuples {}
     }

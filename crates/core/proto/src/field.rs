@@ -14,7 +14,7 @@ use ring_types::ingress::{IpNet, PortSet};
 use ring_types::network::{Ipv4Net, NodeNetwork};
 use ring_types::{
     BackupPolicy, ClusterIncarnation, ContainerOptions, Cpu, DataFormat, Epoch, EventFilter, ExitStatus, Generation, Health,
-    KeyId, MemberId, Memory, Name, OneOff, PullProgress, Revision, Span, Timestamp, Upload,
+    KeyId, MemberId, Memory, Name, OneOff, PullProgress, Reason, Revision, Span, Timestamp, Upload,
 };
 
 use crate::state::v1::Labels;
@@ -247,7 +247,7 @@ scalars! {
     MemberId as u64: |v| v.0, |v, _| Ok(Self(v));
     ClusterIncarnation as u64: |v| v.0, |v, _| Ok(Self(v));
     KeyId as u64: |v| v.0, |v, _| Ok(Self(v));
-    DataFormat as u32: |v| if *v == Self::FIRST { 0 } else { v.0 }, |v, _| Ok(Self::of(v));
+    DataFormat as u32: |v| if v.0 == 1 { 0 } else { v.0 }, |v, _| Ok(Self::of(v));
     Epoch as u64: |v| v.0, |v, _| Ok(Self(v));
     Generation as u64: |v| v.0, |v, _| Ok(Self(v));
     Revision as u64: |v| v.0, |v, _| Ok(Self(v));
@@ -257,6 +257,7 @@ scalars! {
     IpNet as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
     PortSet as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
     SocketAddr as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
+    Reason as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
     EventFilter as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
 }
 

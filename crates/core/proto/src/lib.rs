@@ -1,12 +1,12 @@
 //! The wire format and the stored format of ring: the generated code for `/proto`, and the conversion to and from the types of
 //! the other crates.
 //!
-//! Each release reads the values of all earlier releases unchanged. A missing field or an unknown value is a [`WireError`]; the
-//! conversion never guesses.
+//! A missing field or an unknown value is a [`WireError`]; the conversion never guesses. Only [`migrate`] knows older formats.
 
 #[macro_use]
 mod macros;
 
+mod bootstrap;
 mod command;
 mod field;
 mod host;

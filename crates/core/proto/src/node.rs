@@ -8,7 +8,7 @@ use ring_types::{
 
 message! {
     NodeInfo => NodeInfo {
-        capacity, runtimes, labels, agent_version, platform, hostname, address, level, gpus, network, disk_pressure, max_instances,
+        capacity, runtimes, labels, agent_version, platform, hostname, address, format, gpus, network, disk_pressure, max_instances,
     }
     NodeCapacity => NodeCapacity { cpu, memory }
     RuntimeReport => RuntimeReport { kind, version, problem }

@@ -20,7 +20,7 @@ message! {
         id, spec, created_at, updated_at, status, reason, message, conditions, restart_count, start_failures, parent, replaces,
         deleting, exit, image_digest, placement_failure, rollout, previous, released, scale, registry_password, version,
         schedule, run, order, completed_before, virtual_ip, routed_since, stopped, failed_starts, anonymous_volumes,
-        volume_origin, restarted_digest, exact_image, verdict, untested, skipped, host_suffixes; membership
+        volume_origin, restarted_digest, exact_image, untested, skipped, host_suffixes; membership; verdict
     }
     Verdict => Verdict { phase, cause, proven, deadline, round }
     SkippedVersion => SkippedVersion { spec, volume_origin }
@@ -32,7 +32,7 @@ message! {
     PreviousVersion => Previous { spec, registry_password, volume_origin, image_digest, configs, untested, secrets }
     Scale => Scale { replicas, at }
     RegistryPassword => RegistryPassword { sealed, key, digest }
-    FormatRow => ClusterLevel { level }
+    FormatRow => ClusterLevel { format }
     CaRotation => CaRotation { id, certificate, key_sealed, phase, started_at, members, nodes, version }
     DataKey => DataKey { id, sealed, created_at, settled, version }
     PlacementFailure => PlacementFailure { missing, reasons }
@@ -90,9 +90,9 @@ oneof! {
 
 oneof! {
     RejectionReason => UnplacedReason in unplaced_reason {
-        values { RuntimeMissing, Constraint, Cpu, Memory, Port, Gpus }
+        values { RuntimeMissing, Constraint, Group, Cpu, Memory, Port, Gpus }
         records {
-            NoNodes {}, NotReady {}, Cordoned {}, Full {}, Volume { volume, node }, AgentTooOld {}, Data { slot, node }, Writer {},
+            NoNodes {}, NotReady {}, Cordoned {}, Full {}, Volume { volume, node }, OtherFormat {}, Data { slot, node }, Writer {},
             Disk {}, Network {}, Kept {}, NodeLimit {},
         }
         tuples {}

@@ -1,4 +1,4 @@
-//! Conversion of refusals. A message has either the text that releases before cluster version 5 know, or a reason.
+//! Conversion of refusals. A message has either a finished text or a reason.
 
 use ring_state::{AuditRefusal, Explanation, Refusal, RefusalReason};
 

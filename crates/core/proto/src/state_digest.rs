@@ -1,7 +1,7 @@
 //! The digest with which operators compare control nodes. It detects faults, and does not resist an attacker who chooses rows.
 
 use ring_state::{Row, State};
-use ring_types::{Feature, Revision};
+use ring_types::Revision;
 use sha2::{Digest, Sha256};
 
 use crate::rows;
@@ -17,13 +17,11 @@ impl StateDigest {
     pub fn of(&mut self, state: &State) -> [u8; 32] {
         let digest = match self.last.take() {
             Some((last, digest)) if last.revision() == state.revision() => digest,
-            // Control nodes of an older release must show the same value.
-            _ if !state.has(Feature::RowDigests) => rows::digest(state),
-            Some((last, mut digest)) if last.has(Feature::RowDigests) => {
+            Some((last, mut digest)) => {
                 state.visit_changes(&last, &mut |old, new| digest = old.into_iter().chain(new).fold(digest, toggle));
                 digest
             }
-            _ => state.rows().fold([0; 32], toggle),
+            None => state.rows().fold([0; 32], toggle),
         };
         self.last = Some((state.clone(), digest));
         digest
@@ -31,15 +29,6 @@ impl StateDigest {
 
     pub fn is_at(&self, revision: Revision) -> bool {
         self.last.as_ref().is_some_and(|(last, _)| last.revision() == revision)
-    }
-
-    /// Releases the last state. The digest of older releases reads all rows, so it is only computed on request.
-    pub fn advance(&mut self, state: &State) {
-        if state.has(Feature::RowDigests) {
-            self.of(state);
-        } else {
-            self.last = None;
-        }
     }
 }
 
@@ -53,7 +42,7 @@ fn toggle(digest: [u8; 32], row: Row) -> [u8; 32] {
 
 #[cfg(test)]
 mod tests {
-    use ring_state::{Command, Entry, SUPPORTED_VERSION};
+    use ring_state::{Command, Entry};
     use ring_types::{Name, RequestId, SecurityLevel, Timestamp};
 
     use super::*;
@@ -77,8 +66,6 @@ mod tests {
     fn the_digest_does_not_depend_on_earlier_requests() {
         let (mut state, mut digest) = (State::default(), StateDigest::default());
         change(&mut state, 2);
-        assert_eq!(digest.of(&state), rows::digest(&state), "the digest of older releases");
-        apply(&mut state, Command::RaiseLevel { level: SUPPORTED_VERSION });
         let (first, first_digest) = (state.clone(), digest.of(&state));
         for round in 1..80 {
             (round * round..(round + 1) * (round + 1)).for_each(|step| change(&mut state, step));

@@ -35,7 +35,7 @@ mod problems;
 mod rerun;
 mod retention;
 mod schedules;
-pub(crate) mod secret_values;
+mod secret_values;
 mod slot_homes;
 mod stop;
 mod timeline;
@@ -92,7 +92,7 @@ impl State {
                 // The rollback has also undone the clock, but time passes with a rejected entry too.
                 tx.changed.clear();
                 tx.advance_clock();
-                Reply::Refused(Refusal::stored(reason, tx.state.cluster_version()))
+                Reply::Refused(Refusal::from(reason))
             }
         };
         if let Command::Audited(audited) = &entry.command {
@@ -179,7 +179,6 @@ impl<'a> Tx<'a> {
             Command::LoseRuntime(request) => self.lose_runtime(request),
             Command::UpdateNode(update) => self.update_node(update),
             Command::Rebalance(request) => self.rebalance(request),
-            Command::RaiseLevel { level } => self.raise_level(*level),
             Command::RemoveNode { node } => self.remove_node(*node),
             Command::Claim { node, epoch, instances } => self.claim_unless_started(*node, *epoch, instances),
             Command::Report { node, epoch, reports } => self.report(*node, *epoch, reports),
@@ -222,12 +221,7 @@ impl<'a> Tx<'a> {
     }
 
     pub(crate) fn put(&mut self, row: Row) {
-        let key = row.key();
-        debug_assert!(
-            key.table().feature().is_none_or(|feature| self.state.has(feature)),
-            "{key:?} needs a newer cluster version"
-        );
-        self.changed.insert(key);
+        self.changed.insert(row.key());
         self.state.put(row);
     }
 

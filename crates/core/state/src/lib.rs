@@ -1,9 +1,9 @@
 //! The replicated state machine: the objects of a cluster, and how a log entry changes them.
 //!
-//! The state machine is pure and deterministic. The same log entries produce the same state on every control node, in every
-//! release that can read them. So there is no clock, randomness, I/O or iteration in hash order. The texts of events are part of
-//! the state, so releases that share a log must write the same ones. A rejection is stored as a [`RefusalReason`], whose text can
-//! change. The crate `planner` makes the decisions. This crate checks them against the current state and records them.
+//! The state machine is pure and deterministic. The same log entries produce the same state on every control node of one
+//! [`ring_types::DataFormat`]. So there is no clock, randomness, I/O or iteration in hash order. The texts of events are part of
+//! the state, so changing one needs a new format. A rejection is stored as a [`RefusalReason`], whose text can change. The crate
+//! `planner` makes the decisions. This crate checks them against the current state and records them.
 
 mod apply;
 mod cluster;
@@ -13,7 +13,6 @@ mod ingress;
 mod network;
 mod object;
 mod observation;
-mod released;
 mod scheduling;
 mod security;
 mod state;

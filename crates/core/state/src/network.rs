@@ -7,7 +7,7 @@ mod view;
 use std::sync::Arc;
 
 use ring_types::network::AddressPlan;
-use ring_types::{Feature, NodeStatus, Specification};
+use ring_types::{NodeStatus, Specification};
 
 pub(crate) use index::NetworkIndex;
 pub use view::NetworkSnapshot;
@@ -28,11 +28,10 @@ impl State {
     /// Whether a new instance would get no address on a node only because of a fault. It must not start there, because it would
     /// count as ready while its namespace cannot reach it.
     pub fn has_broken_network(&self, node: &Node, spec: &Specification) -> bool {
-        // A host that has never had the network offers no runtimes. An older agent does not make this distinction.
-        let is_member = node.block.is_some()
-            && node.info.level.has(Feature::NetworkPlacement)
-            && node.info.network.as_ref().is_some_and(|network| network.runtimes.contains(&spec.runtime));
-        is_member && self.network_problem(node).is_some() && self.has(Feature::NetworkPlacement) && self.is_in_network(spec)
+        // A host that has never had the network offers no runtimes.
+        let is_member =
+            node.block.is_some() && node.info.network.as_ref().is_some_and(|network| network.runtimes.contains(&spec.runtime));
+        is_member && self.network_problem(node).is_some() && self.is_in_network(spec)
     }
 
     /// The ready nodes that have stopped to answer this node through the tunnel.

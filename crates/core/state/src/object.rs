@@ -7,9 +7,9 @@ use std::sync::Arc;
 use ring_types::ingress::{DnsZone, IngressSettings};
 use ring_types::network::{AddressPlan, HostSuffix, Ipv4Net};
 use ring_types::{
-    ClusterId, ClusterIncarnation, Condition, DataFormat, DeploymentId, DeploymentStatus, Epoch, ExitStatus, Generation, Goal, Health,
-    InstanceId, InstanceState, Interruption, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, Obstacle, PullProgress,
-    Reason, RequestId, Revision, SecurityLevel, Span, Specification, StopCause, Timestamp,
+    ClusterId, ClusterIncarnation, Condition, DataFormat, DeploymentId, DeploymentStatus, Epoch, ExitOutcome, ExitStatus,
+    Generation, Goal, Health, InstanceId, InstanceState, Interruption, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus,
+    Obstacle, PullProgress, Reason, RequestId, Revision, SecurityLevel, Span, Specification, StopCause, Timestamp,
 };
 
 use crate::ingress::routed_ports;
@@ -33,19 +33,18 @@ pub struct ClusterMeta {
     pub generation: ClusterIncarnation,
     /// Lowest member id of this incarnation. Lower ids that are not in the state belong to an earlier incarnation.
     pub first_member: MemberId,
-    /// New instances can receive addresses in the cluster network. Requires cluster version 4.
+    /// New instances can receive addresses in the cluster network.
     pub network_enabled: bool,
     /// The addresses of the cluster network.
     pub address_plan: Option<AddressPlan>,
-    /// The settings of the ingress. Requires cluster version 4.
+    /// The settings of the ingress.
     pub ingress: IngressSettings,
-    /// The ACME account. Requires cluster version 4.
+    /// The ACME account.
     pub acme_account: Option<AcmeAccount>,
-    /// Removed nodes and deleted volumes. Requires cluster version 5.
+    /// Removed nodes and deleted volumes.
     pub remains: Remains,
-    /// The zones for the challenge DNS-01, by name. Requires cluster version 5.
+    /// The zones for the challenge DNS-01, by name.
     pub dns_zones: Vec<DnsZone>,
-    /// Requires cluster version 6.
     pub drill: Option<crate::Drill>,
 }
 
@@ -61,11 +60,11 @@ pub struct Clock {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Namespace {
     pub name: Name,
-    /// Allowed access to hosts. None stands for the default of the configuration. Requires cluster version 4.
+    /// Allowed access to hosts. None stands for the default of the configuration.
     pub security: Option<SecurityLevel>,
-    /// New instances of the namespace join the cluster network. Requires cluster version 4.
+    /// New instances of the namespace join the cluster network.
     pub network: bool,
-    /// Finished jobs are deleted after this time. Requires cluster version 5.
+    /// Finished jobs are deleted after this time.
     pub job_retention: Option<Span>,
     /// Creation time.
     pub created_at: Timestamp,
@@ -128,30 +127,30 @@ pub struct Deployment {
     pub completed_before: Vec<u8>,
     /// The address of a worker in the cluster network. All its versions have the same one.
     pub virtual_ip: Option<Ipv4Addr>,
-    /// The inherited ages of routes, by host and by route key. The default is `created_at`. Requires cluster version 4.
+    /// The inherited ages of routes, by host and by route key. The default is `created_at`.
     pub routed_since: BTreeMap<String, Timestamp>,
-    /// A user has stopped the worker, or cancelled the job. Requires cluster version 5.
+    /// A user has stopped the worker, or cancelled the job.
     pub stopped: bool,
-    /// The nodes on which starts have failed recently, the latest last. Requires cluster version 5.
+    /// The nodes on which starts have failed recently, the latest last.
     pub failed_starts: Vec<FailedStart>,
-    /// The destinations of the anonymous volumes that instances have reported. Requires cluster version 5.
+    /// The destinations of the anonymous volumes that instances have reported.
     pub anonymous_volumes: Vec<String>,
-    /// The earlier version whose anonymous volumes this one continues to use. Requires cluster version 5.
+    /// The earlier version whose anonymous volumes this one continues to use.
     pub volume_origin: Option<DeploymentId>,
-    /// The image digest of the version that this one restarts, until an instance reports its own. Requires cluster version 5.
+    /// The image digest of the version that this one restarts, until an instance reports its own.
     pub restarted_digest: Option<String>,
-    /// An image without a registry digest is pinned by its id. The hosts of an older version can have different builds of its
-    /// tag. Requires cluster version 5.
+    /// An image without a registry digest is pinned by its id. False for migrated deployments, whose hosts can have different
+    /// builds of the tag.
     pub exact_image: bool,
-    /// The release of the deployment, and the configs that it has fixed. Requires cluster version 5.
+    /// The release of the deployment, and the configs that it has fixed.
     pub membership: Membership,
-    /// Read it with [`Self::verdict`]. Requires cluster version 6.
-    pub verdict: Option<Verdict>,
-    /// No instance of this worker has been proven outside its update. Requires cluster version 6.
+    /// Read it with [`Self::verdict`].
+    pub verdict: Verdict,
+    /// No instance of this worker has been proven outside its update.
     pub untested: bool,
-    /// The untested version between `previous` and this one. Requires cluster version 6.
+    /// The untested version between `previous` and this one.
     pub skipped: Option<Arc<SkippedVersion>>,
-    /// The host name of each slot at the deletion of its last instance, unless it was the first name. Requires cluster version 6.
+    /// The host name of each slot at the deletion of its last instance, unless it was the first name.
     pub host_suffixes: BTreeMap<u32, HostSuffix>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
@@ -196,12 +195,11 @@ pub struct Instance {
     pub running_since: Option<Timestamp>,
     /// The pending migration to another node.
     pub moving: Option<Box<Migration>>,
-    /// Restarts of the slot after crashes, since its last healthy window. Always 0 below cluster version 4.
+    /// Restarts of the slot after crashes, since its last healthy window.
     pub restarts: u32,
-    /// Consecutive starts of the slot that failed before a process ran. Always 0 below cluster version 4.
+    /// Consecutive starts of the slot that failed before a process ran.
     pub start_failures: u32,
-    /// The agent prepares the instance but does not start it before [`crate::Action::ReleaseInstance`]. Requires cluster version
-    /// 4.
+    /// The agent prepares the instance but does not start it before [`crate::Action::ReleaseInstance`].
     pub hold: bool,
     /// The agent has reported that image, secrets and mounts are ready. It reports this only for instances on hold.
     pub prepared: bool,
@@ -213,7 +211,7 @@ pub struct Instance {
     pub volumes: BTreeMap<String, String>,
     /// See [`crate::InstanceReport::process_ended`].
     pub process_ended: bool,
-    /// The earliest time at which the agent can have interrupted this attempt of a job. Requires cluster version 5.
+    /// The earliest time at which the agent can have interrupted this attempt of a job.
     pub stop_requested_at: Option<Timestamp>,
     /// Read it with [`Self::start_obstacle`].
     pub obstacle: Option<Obstacle>,
@@ -225,7 +223,7 @@ pub struct Instance {
     pub memory_kills: u32,
     /// See [`crate::InstanceReport::local_image`].
     pub local_image: bool,
-    /// The instance has the host name of its slot. Requires cluster version 6.
+    /// The instance has the host name of its slot.
     pub host_suffix: Option<HostSuffix>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
@@ -234,6 +232,12 @@ pub struct Instance {
 impl Instance {
     pub fn effective_host_suffix(&self) -> HostSuffix {
         self.host_suffix.unwrap_or(HostSuffix::of(self.id))
+    }
+
+    /// Why the instance could not start. None unless its start has failed.
+    pub fn start_obstacle(&self) -> Option<Obstacle> {
+        let has_failed = matches!(self.exit.as_deref()?.outcome, ExitOutcome::NotStarted { .. });
+        has_failed.then(|| self.obstacle.unwrap_or_default())
     }
 
     /// The instance runs and has passed its readiness checks.
@@ -275,11 +279,11 @@ pub struct Drain {
     pub since: Timestamp,
     /// At this time, the remaining instances are stopped: jobs, and workers that could not be replaced.
     pub deadline: Timestamp,
-    /// The agent requested the drain because it stops. The drain ends when the agent starts again. Requires cluster version 2.
+    /// The agent requested the drain because it stops. The drain ends when the agent starts again.
     pub until_return: bool,
-    /// The host shuts down, and probably returns soon. Requires cluster version 6.
+    /// The host shuts down, and probably returns soon.
     pub shutdown: bool,
-    /// An operator had cordoned the node, which outlasts a shutdown. Requires cluster version 6.
+    /// An operator had cordoned the node, which outlasts a shutdown.
     pub keeps_cordon: bool,
 }
 
@@ -318,13 +322,13 @@ pub struct Node {
     pub silent_since: Option<Timestamp>,
     /// The addresses of the node in the cluster network.
     pub block: Option<Ipv4Net>,
-    /// The node has the ingress role. Requires cluster version 4.
+    /// The node has the ingress role.
     pub ingress: bool,
-    /// The runtimes that have stopped to answer. Requires cluster version 5.
+    /// The runtimes that have stopped to answer.
     pub outages: Vec<RuntimeOutage>,
-    /// Starts that failed here since the last successful one, and succeeded on other nodes. Requires cluster version 5.
+    /// Starts that failed here since the last successful one, and succeeded on other nodes.
     pub failed_starts: Option<FailedStarts>,
-    /// The host that runs the agent. Requires cluster version 5.
+    /// The host that runs the agent.
     pub host: NodeHost,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
@@ -335,6 +339,11 @@ impl Node {
     /// instances and sends heartbeats, but it gets no assignments, and its reports wait for its upgrade.
     pub fn has_other_format(&self) -> bool {
         self.info.format != DataFormat::CURRENT
+    }
+
+    /// The agent receives assignments and requests, and its reports are current.
+    pub fn is_in_service(&self) -> bool {
+        self.status == NodeStatus::Ready && !self.has_other_format()
     }
 
     /// The labels of the agent together with those that were set through the API.
@@ -362,7 +371,7 @@ pub struct JoinToken {
     pub hash: [u8; 32],
     /// The kind of host that the token admits.
     pub role: JoinRole,
-    /// The token admits a host only as this existing or removed node. Requires cluster version 5.
+    /// The token admits a host only as this existing or removed node.
     pub replaces: Option<NodeId>,
     /// Number of hosts that the token can still admit.
     pub uses_left: u32,

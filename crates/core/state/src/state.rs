@@ -11,7 +11,7 @@ use ring_types::{
 use crate::tables::Tables;
 use crate::{
     Account, ApiToken, AuditEntry, ClusterMeta, Config, Deployment, Event, Instance, JoinToken, Member, Namespace, Node,
-    PastRequest, Row, Secret, Volume,
+    PastRequest, Row, RowKey, Secret, Volume,
 };
 
 /// Resources that the instances of a node reserve.
@@ -69,6 +69,16 @@ impl State {
         }
         state.revision = revision;
         Ok(state)
+    }
+
+    /// Stores a row without a log entry and without any check. Only a migration may do this, because control nodes would differ.
+    pub fn put_migrated(&mut self, row: Row) {
+        self.put(row);
+    }
+
+    /// Deletes a row, in the way of [`Self::put_migrated`].
+    pub fn delete_migrated(&mut self, key: &RowKey) {
+        self.delete(key);
     }
 
     /// Index of the last log entry in this state.

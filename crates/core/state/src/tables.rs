@@ -2,7 +2,7 @@
 //! and in the state digest.
 //!
 //! ```text
-//! NUMBER Name(KEY) => ROW, FIELD: STORAGE, indexes(ON_PUT, ON_DELETE), since FEATURE;
+//! NUMBER Name(KEY) => ROW, FIELD: STORAGE, indexes(ON_PUT, ON_DELETE);
 //! ```
 //!
 //! | part | meaning |
@@ -11,19 +11,17 @@
 //! | `(KEY)` | Fields of the object, or `part: Type = function`. A table with one row has no key. |
 //! | `STORAGE` | `Single`, `Map`, `Named` for a unique name in each namespace, or `[Type]` for another [`Storage`]. |
 //! | `indexes` | Optional methods of [`State`] in `index.rs`. They run after the row has changed. |
-//! | `since` | The [`Feature`] that adds the table, because older releases cannot open data with an unknown one. |
 //!
 //! A plain kind is a `Named` table whose objects are stored as a user sends them. Its entry in `plain!` declares the object, and
 //! lets [`crate::PlainCommand`] put and delete it. Each object also has an id, a namespace, a name, two times and a version.
 //!
 //! ```text
-//! Name(ID), in_use(CHECK) { FIELD: TYPE, since FEATURE; }
+//! Name(ID), in_use(CHECK) { FIELD: TYPE; }
 //! ```
 //!
 //! | part | meaning |
 //! |---|---|
 //! | `in_use` | Optional method of [`State`] that rejects a deletion without `force`. |
-//! | `since` | Only for a field that is newer than its table: the [`Feature`] that a value other than the default needs. |
 
 mod declare;
 pub(crate) mod difference;
@@ -37,8 +35,8 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use ring_types::{
-    ConfigId, DataFormat, DeploymentId, Feature, InstanceId, InstanceState, JoinTokenId, KeyId, MemberId, Name, NodeId,
-    RequestId, Revision, SecretId, Timestamp, TokenId, TransferId, UserId, VolumeId, WebhookId,
+    ConfigId, DeploymentId, InstanceId, InstanceState, JoinTokenId, KeyId, MemberId, Name, NodeId, RequestId, Revision, SecretId,
+    Timestamp, TokenId, TransferId, UserId, VolumeId, WebhookId,
 };
 
 use self::declare::{key_part, named_object, storage_type, tables};
@@ -80,23 +78,21 @@ tables! {
         19 Leader => Arc<Leader>, leader: Single;
         20 DataKey(id: KeyId) => Arc<DataKey>, data_keys: Map;
         21 CaRotation => Arc<CaRotation>, ca_rotation: Single;
-        22 Level => FormatRow, level: [DataFormat];
-        23 Certificate(host: String) => Arc<Certificate>, certificates: Map, since Ingress;
+        22 Level => FormatRow, format: Single;
+        23 Certificate(host: String) => Arc<Certificate>, certificates: Map;
         // The box keeps all keys small.
         24 SlotHome(key: Box<SlotKey> = SlotHome::key) => Arc<SlotHome>, slot_homes: [OrdMap<SlotKey, Arc<SlotHome>>],
-            indexes(index_slot_home, unindex_slot_home), since DataSafety;
-        25 Release(key: Box<HistoryKey> = Release::key) => Arc<Release>, releases: [OrdMap<HistoryKey, Arc<Release>>],
-            since Releases;
+            indexes(index_slot_home, unindex_slot_home);
+        25 Release(key: Box<HistoryKey> = Release::key) => Arc<Release>, releases: [OrdMap<HistoryKey, Arc<Release>>];
         26 ConfigVersion(key: Box<HistoryKey> = ConfigVersion::key) => Arc<ConfigVersion>,
-            config_versions: [OrdMap<HistoryKey, Arc<ConfigVersion>>], since Releases;
-        27 Transfer(id: TransferId) => Arc<Transfer>, transfers: Map, since Transfers;
-        28 BackupTarget(name: Name) => Arc<BackupTarget>, backup_targets: Map, since Backups;
-        29 Image(key: Box<ImageKey> = StoredImage::key) => Arc<StoredImage>, images: [OrdMap<ImageKey, Arc<StoredImage>>],
-            since StoredImages;
-        30 TrustRule(name: Name) => Arc<TrustRule>, trust_rules: Map, since TrustRules;
-        31 Problem(key: String = Problem::key) => Arc<Problem>, problems: Map, since Problems;
-        32 Silence(target: String) => Arc<Silence>, silences: Map, since Problems;
-        33 Timeline(id: u64) => Arc<TimelineEntry>, timeline: Map, indexes(index_timeline, unindex_timeline), since Problems;
+            config_versions: [OrdMap<HistoryKey, Arc<ConfigVersion>>];
+        27 Transfer(id: TransferId) => Arc<Transfer>, transfers: Map;
+        28 BackupTarget(name: Name) => Arc<BackupTarget>, backup_targets: Map;
+        29 Image(key: Box<ImageKey> = StoredImage::key) => Arc<StoredImage>, images: [OrdMap<ImageKey, Arc<StoredImage>>];
+        30 TrustRule(name: Name) => Arc<TrustRule>, trust_rules: Map;
+        31 Problem(key: String = Problem::key) => Arc<Problem>, problems: Map;
+        32 Silence(target: String) => Arc<Silence>, silences: Map;
+        33 Timeline(id: u64) => Arc<TimelineEntry>, timeline: Map, indexes(index_timeline, unindex_timeline);
     }
 
     // These fields are not stored. `State::from_rows` builds them again.
@@ -140,7 +136,7 @@ plain! {
         /// Contents by key.
         data: BTreeMap<String, String>;
         /// Contents that are not UTF-8, by key. No key is in both maps.
-        binary: BTreeMap<String, Vec<u8>>, since BinaryConfigs;
+        binary: BTreeMap<String, Vec<u8>>;
         labels: BTreeMap<String, String>;
     }
 }
@@ -151,7 +147,6 @@ const _: () = {
         let (previous, table) = (Table::ALL[index - 1], Table::ALL[index]);
         // The disk returns rows by number, and `State::rows` in the order of the list. Both must give the same digest.
         assert!((previous as u8) < table as u8, "list the tables by number");
-        assert!(table as u8 <= Table::Level as u8 || table.feature().is_some(), "a new table needs `since FEATURE`");
         index += 1;
     }
 };

@@ -60,10 +60,10 @@ pub struct NodeNetwork {
     pub runtimes: Vec<RuntimeKind>,
     /// Private networks and addresses that the host already uses. The range of the cluster must not contain them.
     pub host_networks: Vec<Ipv4Net>,
-    /// Unlike [`Self::problem`], they do not prevent new addresses. Requires cluster version 5.
+    /// Unlike [`Self::problem`], they do not prevent new addresses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<NetworkFault>,
-    /// Nodes that have not answered through the tunnel for a long time. Requires cluster version 5.
+    /// Nodes that have not answered through the tunnel for a long time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub silent_peers: Vec<NodeId>,
 }

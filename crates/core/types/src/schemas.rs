@@ -9,8 +9,8 @@ use utoipa::{PartialSchema, ToSchema};
 use crate::ingress::RouteProtocol;
 use crate::{
     BackupMode, CheckAction, Condition, Constraint, Cpu, DependencyCondition, DeploymentStatus, EnvValue, IndexStatus,
-    InstanceState, Kind, Memory, Name, NetworkMode, NodeStatus, OnNodeLoss, Overlap, Permission, Protocol, PullPolicy,
-    Reason, RuntimeKind, SecurityLevel, Span, Spread, StopCause, Timestamp, TransferKind, TransferPhase, VolumeDriver, VolumeKind,
+    InstanceState, Kind, Memory, Name, NetworkMode, NodeStatus, OnNodeLoss, Overlap, Permission, Protocol, PullPolicy, Reason,
+    RuntimeKind, SecurityLevel, Span, Spread, StopCause, Timestamp, TransferKind, TransferPhase, VolumeDriver, VolumeKind,
 };
 
 fn text(description: &str) -> ObjectBuilder {

@@ -98,7 +98,6 @@ fn cluster(webhooks: &[u128]) -> FakeCluster {
         api_address: String::new(),
         admin: UserId(Uuid::from_u128(1)),
         admin_password_hash: String::new(),
-        level: ring_state::SUPPORTED_VERSION,
     }));
     for n in webhooks {
         let events: Vec<EventFilter> = vec!["deployment.scaled".parse().unwrap()];

@@ -4,18 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ring_state::{Cause, Deployment, EventKind, Instance, Phase, State, Strategy, may_run};
-use ring_types::{DependencySpec, DeploymentStatus, ExitStatus, Feature, Goal, Kind, Name, Prerequisite, RestartOn, Timestamp};
+use ring_types::{DependencySpec, DeploymentStatus, ExitStatus, Goal, Kind, Name, Prerequisite, Reason, RestartOn, Timestamp};
 
 use crate::messages;
 use crate::update::handover;
 use crate::worker::is_settled;
-
-/// The reason of a deployment with a failed dependency.
-pub(crate) const FAILED: &str = "dependency_failed";
-/// The reason of a deployment with a dependency that does not exist.
-pub(crate) const MISSING: &str = "dependency_missing";
-/// The reason of a deployment with a dependency that is still starting or running.
-pub(crate) const WAITING: &str = "dependency_waiting";
 
 /// A dependency that is not fulfilled, with a message for users. The most severe variant is the last.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,14 +33,14 @@ pub(crate) enum UnmetDependency {
 
 impl UnmetDependency {
     /// Returns the reason and the message for the status of the deployment.
-    pub(crate) fn reason_and_message(&self) -> (&'static str, &str) {
+    pub(crate) fn reason_and_message(&self) -> (Reason, &str) {
         match self {
-            Self::Queued(message) => ("queued", message),
-            Self::Drill(message) => ("drill", message),
-            Self::Outdated(message) => ("volume_outdated", message),
-            Self::Waiting(message) | Self::Unpromoted(message) => (WAITING, message),
-            Self::Missing(message) => (MISSING, message),
-            Self::Blocked(message) | Self::Failed(message) => (FAILED, message),
+            Self::Queued(message) => (Reason::Queued, message),
+            Self::Drill(message) => (Reason::Drill, message),
+            Self::Outdated(message) => (Reason::VolumeOutdated, message),
+            Self::Waiting(message) | Self::Unpromoted(message) => (Reason::DependencyWaiting, message),
+            Self::Missing(message) => (Reason::DependencyMissing, message),
+            Self::Blocked(message) | Self::Failed(message) => (Reason::DependencyFailed, message),
         }
     }
 }
@@ -68,7 +61,7 @@ pub(crate) fn find_unmet(state: &State, deployment: &Deployment) -> Option<Unmet
 ///
 /// A job that cannot start counts only with its creation, because an update would otherwise wait for it forever.
 pub(crate) fn delayed_until(state: &State, deployment: &Deployment, now: Timestamp) -> Option<Timestamp> {
-    if deployment.released || !state.has(Feature::DeadlineAfterDependencies) {
+    if deployment.released {
         return None;
     }
     let waits = find_unmet(state, deployment).is_some();
@@ -144,13 +137,14 @@ fn check_dependency(state: &State, dependent: &Deployment, dependency: &Dependen
         return Some(UnmetDependency::Failed(messages::ended_unready(name)));
     }
     let too_large = found.status == DeploymentStatus::InsufficientResources;
-    let cannot_start = found.verdict().and_then(|verdict| verdict.cause).is_some_and(Cause::is_permanent_start_failure);
+    let cannot_start = found.verdict().cause.is_some_and(Cause::is_permanent_start_failure);
     let is_finished = too_large || cannot_start || (found.status.is_final() && found.status != DeploymentStatus::Completed);
-    let stuck = found.status == DeploymentStatus::Pending && matches!(found.reason.as_str(), FAILED | MISSING);
+    let stuck = found.status == DeploymentStatus::Pending
+        && matches!(found.reason, Some(Reason::DependencyFailed | Reason::DependencyMissing));
     let may_recover =
         too_large || (found.spec.kind == Kind::Job && found.exit.as_ref().is_some_and(ExitStatus::may_be_corrected));
     let has_failed = found.is_in_phase(Phase::Failed);
-    let is_unpromoted = found.verdict().is_some_and(|verdict| verdict.cause == Some(Cause::Promotion));
+    let is_unpromoted = found.verdict().cause == Some(Cause::Promotion);
     Some(match dependency.condition {
         condition if is_finished && may_recover => UnmetDependency::Blocked(messages::dependency_failed(found, condition)),
         condition if is_finished => UnmetDependency::Failed(messages::dependency_failed(found, condition)),

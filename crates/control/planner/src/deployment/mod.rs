@@ -241,7 +241,7 @@ impl DeploymentPlanner<'_, '_> {
         let node = self.placer.for_slot(deployment, instance.slot, |placer| match mode {
             PlacementMode::OnHold { evicted } => {
                 excluded.extend(evicted);
-                placer.without_instances(&excluded, |placer| placer.place_held(deployment, counts))
+                placer.without_instances(&excluded, |placer| placer.place(deployment, counts))
             }
             _ if !excluded.is_empty() => placer.without_instances(&excluded, |placer| placer.place(deployment, counts)),
             PlacementMode::Migration(node) => placer.place_on(node, deployment, counts),

@@ -1,6 +1,6 @@
 //! Stops a job for a user, or a run for the next run of its schedule. The job keeps its exit status and its output.
 
-use ring_types::{Condition, DeploymentStatus, Goal, StopCause};
+use ring_types::{Condition, DeploymentStatus, Goal, Reason, StopCause};
 
 use super::deciding_attempt;
 use crate::deployment::DeploymentPlanner;
@@ -11,14 +11,14 @@ use crate::status::DerivedStatus;
 #[derive(Clone, Copy)]
 pub(super) struct Cancellation {
     cause: StopCause,
-    reason: &'static str,
+    reason: Reason,
     message: &'static str,
 }
 
 const REPLACED: Cancellation =
-    Cancellation { cause: StopCause::Superseded, reason: "replaced", message: "a later run of its schedule replaces it" };
+    Cancellation { cause: StopCause::Superseded, reason: Reason::Replaced, message: "a later run of its schedule replaces it" };
 const STOPPED: Cancellation =
-    Cancellation { cause: StopCause::ScaledDown, reason: "cancelled", message: "a user has stopped it" };
+    Cancellation { cause: StopCause::ScaledDown, reason: Reason::Cancelled, message: "a user has stopped it" };
 
 /// Returns why the job has to end. None also if it has completed before ring could stop it.
 pub(super) fn find(planner: &DeploymentPlanner<'_, '_>) -> Option<Cancellation> {
@@ -33,7 +33,7 @@ fn has_completed(planner: &DeploymentPlanner<'_, '_>) -> bool {
         Some(progress) => super::parallel::is_complete(progress),
         None => super::completed_attempt(planner).is_some() && !planner.views.iter().any(InstanceView::is_live),
     };
-    // Cluster version 4 does not store the time of a stop, so an exit code of 0 can be the answer to it.
+    // An exit code of 0 can be the answer to the stop, and a migrated instance lacks the time of that stop.
     let was_stopped = || planner.state.instances_of(job.id).any(|i| i.stop_cause == Some(StopCause::Superseded));
     job.status == DeploymentStatus::Completed || (completed && !was_stopped())
 }

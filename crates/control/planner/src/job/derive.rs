@@ -4,7 +4,7 @@
 //! wait for the last attempt.
 
 use ring_state::{AttemptOutcome, Cause, PlacementFailure};
-use ring_types::{Condition, DeploymentStatus, InstanceState, Interruption, StopCause};
+use ring_types::{Condition, DeploymentStatus, InstanceState, Interruption, Reason, StopCause};
 
 use super::{NotCreated, attempt_outcome, completed_attempt, deciding_attempt, never_ran, next_attempt, parallel};
 use crate::deployment::view::InstanceView;
@@ -42,7 +42,7 @@ pub(super) fn status_before_start(
     stop: Option<&NotCreated>,
     noted: Option<&PlacementFailure>,
 ) -> DerivedStatus {
-    blocked_status(planner, stop, noted).or_else(|| start_failure(&planner.views)).unwrap_or_else(|| match (stop, noted) {
+    blocked_status(planner, stop, noted).or_else(|| start_failure(planner)).unwrap_or_else(|| match (stop, noted) {
         (Some(NotCreated::Blocked(Blocker::Predecessor)), _) => {
             DerivedStatus::waits_for_predecessor(planner.state, planner.deployment)
         }
@@ -62,11 +62,9 @@ fn blocked_status(
         Some(NotCreated::Blocked(Blocker::Reference(missing))) => Some(DerivedStatus::lacks(missing)),
         Some(NotCreated::Blocked(Blocker::Placement(refused))) if refused.too_large => {
             // The job starts when a larger node joins. So this status must not be final.
-            let waits = planner.state.supports_worker_recovery();
-            let status = if waits { DeploymentStatus::Pending } else { DeploymentStatus::InsufficientResources };
             let message = noted.map(messages::too_large).unwrap_or_default();
             Some(
-                DerivedStatus::with_reason(status, "insufficient_resources", message)
+                DerivedStatus::with_reason(DeploymentStatus::Pending, Reason::InsufficientResources, message)
                     .with_finding(Finding::needs_user(Cause::TooLarge)),
             )
         }
@@ -74,10 +72,10 @@ fn blocked_status(
     }
 }
 
-fn start_failure(views: &[InstanceView<'_>]) -> Option<DerivedStatus> {
-    let failed = views.iter().rev().filter(|view| !view.forgotten && !view.was_withdrawn());
+fn start_failure(planner: &DeploymentPlanner<'_, '_>) -> Option<DerivedStatus> {
+    let failed = planner.views.iter().rev().filter(|view| !view.forgotten && !view.was_withdrawn());
     let failure = failed.filter(|view| view.goal == ring_types::Goal::Run).find_map(InstanceView::start_failure_detail)?;
-    Some(status::from_start_failure(failure))
+    Some(status::from_start_failure(&planner.deployment.spec, failure))
 }
 
 /// Returns the newest attempt before this one.
@@ -88,12 +86,12 @@ fn previous_attempt<'v, 'a>(planner: &'v DeploymentPlanner<'a, '_>, attempt: u32
 fn running_status(planner: &DeploymentPlanner<'_, '_>, main: &InstanceView<'_>) -> DerivedStatus {
     if main.stop_cause == Some(StopCause::TimedOut) {
         let message = planner.deployment.spec.timeout.map(messages::stopping_after_timeout).unwrap_or_default();
-        return DerivedStatus::with_reason(DeploymentStatus::Running, "timeout", message);
+        return DerivedStatus::with_reason(DeploymentStatus::Running, Reason::Timeout, message);
     }
     let Some(before) = previous_attempt(planner, main.attempt) else {
         return match main.state {
             InstanceState::Running => DerivedStatus::without_reason(DeploymentStatus::Running),
-            _ => start_failure(&planner.views).unwrap_or_else(|| DerivedStatus::without_reason(DeploymentStatus::Creating)),
+            _ => start_failure(planner).unwrap_or_else(|| DerivedStatus::without_reason(DeploymentStatus::Creating)),
         };
     };
     let message = format!("{}; {}", messages::attempt(main.attempt, &planner.deployment.spec), describe_end(planner, before).1);
@@ -108,7 +106,7 @@ fn retrying_status(
     noted: Option<&PlacementFailure>,
 ) -> DerivedStatus {
     let blocked = blocked_status(planner, stop, noted)
-        .or_else(|| start_failure(&planner.views))
+        .or_else(|| start_failure(planner))
         .or_else(|| noted.map(|failure| DerivedStatus::not_placed(DeploymentStatus::Running, failure, planner)));
     if let Some(DerivedStatus { status: DeploymentStatus::InsufficientResources, .. }) = blocked {
         return DerivedStatus {
@@ -140,29 +138,26 @@ fn final_status(planner: &DeploymentPlanner<'_, '_>) -> DerivedStatus {
 }
 
 /// Returns the reason and the message for the end of an attempt.
-pub(super) fn describe_end(planner: &DeploymentPlanner<'_, '_>, view: &InstanceView<'_>) -> (&'static str, String) {
+pub(super) fn describe_end(planner: &DeploymentPlanner<'_, '_>, view: &InstanceView<'_>) -> (Reason, String) {
     let spec = &planner.deployment.spec;
     let (reason, description) = match (view.exit(), attempt_outcome(planner, view)) {
-        (None, _) => ("unknown", "its node removed it without reporting an exit status".to_owned()),
+        (None, _) => (Reason::Unknown, "its node removed it without reporting an exit status".to_owned()),
         (Some(exit), Some(AttemptOutcome::TimedOut)) => {
-            ("timeout", spec.timeout.map(|timeout| messages::timed_out(timeout, &exit.outcome)).unwrap_or_default())
+            (Reason::Timeout, spec.timeout.map(|timeout| messages::timed_out(timeout, &exit.outcome)).unwrap_or_default())
         }
         (Some(exit), Some(AttemptOutcome::Failed)) if let Some(cause) = stop_by_host(view) => {
-            (cause.as_str(), messages::describe_interrupted(&exit.outcome, Some(cause)))
+            (cause.into(), messages::describe_interrupted(&exit.outcome, Some(cause)))
         }
-        (Some(exit), Some(AttemptOutcome::Failed)) if view.stop_cause == Some(StopCause::Drained) => (
-            StopCause::Drained.as_str(),
-            format!("its node was drained before the job ended: {}", messages::describe_exit(&exit.outcome)),
-        ),
+        (Some(exit), Some(AttemptOutcome::Failed)) if view.stop_cause == Some(StopCause::Drained) => {
+            (Reason::Drained, format!("its node was drained before the job ended: {}", messages::describe_exit(&exit.outcome)))
+        }
         (Some(exit), Some(AttemptOutcome::Failed)) if view.stop_cause == Some(StopCause::Disconnected) => {
-            (StopCause::Disconnected.as_str(), messages::stopped_on_disconnect(&exit.outcome))
+            (Reason::Disconnected, messages::stopped_on_disconnect(&exit.outcome))
         }
         (Some(exit), Some(AttemptOutcome::Failed)) if exit.success() => {
-            ("interrupted", format!("ring stopped it before it had ended: {}", messages::describe_exit(&exit.outcome)))
+            (Reason::Interrupted, format!("ring stopped it before it had ended: {}", messages::describe_exit(&exit.outcome)))
         }
-        (Some(exit), _) => {
-            (status::exit_reason(&exit.outcome), messages::describe_interrupted(&exit.outcome, view.interruption()))
-        }
+        (Some(exit), _) => (Reason::of_exit(&exit.outcome), messages::describe_interrupted(&exit.outcome, view.interruption())),
     };
     let description =
         if spec.retries == 0 { description } else { format!("{}: {description}", messages::attempt(view.attempt, spec)) };

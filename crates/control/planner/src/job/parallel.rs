@@ -1,7 +1,7 @@
 //! Plans a parallel job. Each index follows the rules of a single job. The planner sees only the instances of open indexes.
 
 use ring_state::{IndexProgress, PlacementFailure};
-use ring_types::{DeploymentStatus, IndexStatus, InstanceState};
+use ring_types::{DeploymentStatus, IndexStatus, InstanceState, Reason};
 
 use super::derive::{describe_end, status_before_start};
 use super::{NotCreated, is_backing_off, never_ran, next_attempt, remove_failed_starts, stop_retried};
@@ -103,12 +103,12 @@ fn final_status(planner: &DeploymentPlanner<'_, '_>, progress: &IndexProgress) -
     let Some(first) = progress.indexes(IndexStatus::Failed).chain(progress.indexes(IndexStatus::Active)).find_map(result) else {
         let pending = progress.count(IndexStatus::Pending);
         let message = format!("{pending} of {total} indexes did not start, because lost indexes counted for max_failed");
-        return DerivedStatus::with_reason(DeploymentStatus::Failed, "max_failed", message);
+        return DerivedStatus::with_reason(DeploymentStatus::Failed, Reason::MaxFailed, message);
     };
     let (reason, description) = describe_end(planner, &first);
     let (reason, rest) = match progress.count(IndexStatus::Pending) {
         0 => (reason, String::new()),
-        pending => ("max_failed", format!(", which exceeds max_failed, so {pending} did not start")),
+        pending => (Reason::MaxFailed, format!(", which exceeds max_failed, so {pending} did not start")),
     };
     let message = format!("{failed} of {total} indexes failed{rest}; index {}: {description}", first.slot);
     DerivedStatus { exit: first.exit().cloned(), ..DerivedStatus::with_reason(DeploymentStatus::Failed, reason, message) }

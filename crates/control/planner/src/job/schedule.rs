@@ -1,7 +1,7 @@
 //! Plans a scheduled job: starts the runs that are due and deletes old ones. The job itself has no instances.
 
 use ring_state::{Action, Cause, Phase, ScheduleProgress};
-use ring_types::{Calendar, DeploymentStatus, Schedule, Span, Timestamp};
+use ring_types::{Calendar, DeploymentStatus, Reason, Schedule, Span, Timestamp};
 
 use crate::deployment::DeploymentPlanner;
 use crate::status::{DerivedStatus, Finding};
@@ -13,14 +13,16 @@ pub(super) fn plan(planner: &mut DeploymentPlanner<'_, '_>, schedule: &Schedule,
     let times = format!("'{}' ({})", schedule.cron, schedule.timezone);
     let (status, reason, message) = match schedule.calendar() {
         // A release with other time zone data has accepted the schedule.
-        Err(error) => (DeploymentStatus::ConfigError, "schedule", error.to_string()),
-        Ok(_) if progress.suspended => (DeploymentStatus::Pending, "suspended", format!("the schedule {times} is suspended")),
+        Err(error) => (DeploymentStatus::ConfigError, Reason::Schedule, error.to_string()),
+        Ok(_) if progress.suspended => {
+            (DeploymentStatus::Pending, Reason::Suspended, format!("the schedule {times} is suspended"))
+        }
         Ok(_) if planner.state.is_held_for_drill(planner.deployment) => {
-            (DeploymentStatus::Pending, "drill", crate::messages::held_for_drill(&planner.deployment.spec))
+            (DeploymentStatus::Pending, Reason::Drill, crate::messages::held_for_drill(&planner.deployment.spec))
         }
         Ok(calendar) => {
             advance(planner, &calendar, schedule.catch_up, progress.handled_until);
-            (DeploymentStatus::Pending, "scheduled", format!("runs on the schedule {times}"))
+            (DeploymentStatus::Pending, Reason::Scheduled, format!("runs on the schedule {times}"))
         }
     };
     expire_runs(planner, schedule.keep);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ring_state::{Deployment, Node, RejectionReason, Usage, Volume};
-use ring_types::{DataFormat, Feature, NetworkMode, NodeId, NodeStatus, Port, Protocol, Specification};
+use ring_types::{NetworkMode, NodeId, NodeStatus, Port, Protocol, Specification};
 
 use super::{InstanceCounts, Placer};
 
@@ -23,9 +23,8 @@ impl Placer<'_> {
     ) -> Option<RejectionReason> {
         let spec = &*deployment.spec;
         not_ready(node)
+            .or_else(|| node.has_other_format().then_some(RejectionReason::OtherFormat))
             .or_else(|| runtime_missing(node, spec))
-            .or_else(|| agent_too_old(node, spec))
-            .or_else(|| (self.on_hold && !node.supports_hold()).then_some(RejectionReason::AgentTooOld))
             .or_else(|| violated_rule(node, spec))
             .or_else(|| self.other_platform(node, deployment))
             .or_else(|| self.ingress_port(node, spec))
@@ -48,10 +47,8 @@ impl Placer<'_> {
         (count >= limit).then_some(RejectionReason::NodeLimit)
     }
 
-    /// An older cluster cannot store the reason, so it keeps nothing.
     fn kept_for_others(&self, node: &Node, usage: Usage, deployment: &Deployment) -> Option<RejectionReason> {
-        let usage =
-            Some(self.with_kept(node, usage, deployment)).filter(|all| *all != usage && self.state.has(Feature::KeptCapacity))?;
+        let usage = Some(self.with_kept(node, usage, deployment)).filter(|all| *all != usage)?;
         let lack = insufficient_capacity(node, usage, &deployment.spec).or_else(|| self.node_limit(node, usage, deployment));
         lack.map(|_| RejectionReason::Kept)
     }
@@ -131,40 +128,6 @@ fn not_ready(node: &Node) -> Option<RejectionReason> {
 fn runtime_missing(node: &Node, spec: &Specification) -> Option<RejectionReason> {
     let usable = node.info.runtimes.iter().any(|report| report.kind == spec.runtime && report.problem.is_none());
     (!usable).then(|| RejectionReason::RuntimeMissing(spec.runtime.to_string()))
-}
-
-/// Returns the oldest version of agents that supports all fields. An older agent would ignore them.
-pub(super) fn required_agent(spec: &Specification) -> DataFormat {
-    // Control nodes alone implement the other features. An ingress node reaches only the instances of agents that know routes.
-    let needs_agent = |feature: &Feature| {
-        matches!(
-            feature,
-            Feature::ParallelJobs
-                | Feature::ContainerOptions
-                | Feature::Routes
-                | Feature::StopOnDisconnect
-                | Feature::ReplicaVolumes
-                | Feature::StoredImages
-                | Feature::Uploads
-                | Feature::CreatedFolders
-                | Feature::FileModes
-                | Feature::ProcessOptions
-                | Feature::ExecChecks
-                | Feature::ImageChecks
-                | Feature::Aliases
-                | Feature::StableNames
-                | Feature::EveryNode
-                | Feature::RestartOn
-                | Feature::StartedCondition
-                | Feature::DeployedCondition
-                | Feature::KeepAnonymous
-        )
-    };
-    DataFormat::required_for(spec.features().filter(needs_agent))
-}
-
-fn agent_too_old(node: &Node, spec: &Specification) -> Option<RejectionReason> {
-    (node.info.level < required_agent(spec)).then_some(RejectionReason::AgentTooOld)
 }
 
 fn violated_rule(node: &Node, spec: &Specification) -> Option<RejectionReason> {

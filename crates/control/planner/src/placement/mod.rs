@@ -18,9 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ring_state::{Deployment, Instance, Node, RejectedNodes, RejectionReason, State, Usage, may_run};
-use ring_types::{
-    Constraint, Cpu, DataFormat, DeploymentId, InstanceId, Memory, NetworkMode, NodeId, RuntimeKind, Specification, VolumeId,
-};
+use ring_types::{Constraint, Cpu, DeploymentId, InstanceId, Memory, NetworkMode, NodeId, RuntimeKind, Specification, VolumeId};
 
 pub(crate) use group::Group;
 pub(crate) use improvement::Improvement;
@@ -43,7 +41,6 @@ struct PlacementClass {
     cpu: Cpu,
     memory: Memory,
     gpus: u32,
-    agent_version: DataFormat,
     needs_address: bool,
     /// The platform of a stored image.
     platform: Option<String>,
@@ -65,8 +62,6 @@ pub(crate) struct Placer<'a> {
     created: BTreeMap<(DeploymentId, NodeId), u32>,
     /// Ignores other versions of the deployment.
     ignore_other_versions: bool,
-    /// Requires agents that can prepare instances and hold them.
-    on_hold: bool,
     /// The only node for the current slot, or the reason why its group has none.
     home: Option<Result<home::Home, NoFeasibleNode>>,
     /// The current slot. Outside of [`Self::for_slot`], it is one without volumes of its own.
@@ -89,7 +84,6 @@ impl<'a> Placer<'a> {
             released: BTreeSet::new(),
             created: BTreeMap::new(),
             ignore_other_versions: false,
-            on_hold: false,
             home: None,
             slot: u32::MAX,
             moves_data: false,
@@ -123,21 +117,6 @@ impl<'a> Placer<'a> {
             }
         }
         answer
-    }
-
-    /// Places an instance on hold. See [`Self::place`].
-    pub(crate) fn place_held(
-        &mut self,
-        deployment: &'a Deployment,
-        counts: &mut InstanceCounts,
-    ) -> Result<NodeId, NoFeasibleNode> {
-        self.on_hold = true;
-        // An instance on hold has another filter, which the key of the cached failures does not contain.
-        self.failures.clear();
-        let placed = self.place(deployment, counts);
-        self.on_hold = false;
-        self.failures.clear();
-        placed
     }
 
     /// Returns true if a node accepts another instance. Reserves nothing.
@@ -331,7 +310,6 @@ fn placement_class(state: &State, deployment: &Deployment) -> Option<PlacementCl
         cpu,
         memory,
         gpus: spec.gpus(),
-        agent_version: filter::required_agent(spec),
         needs_address: state.is_in_network(spec),
         platform: state.image_of(deployment).map(|image| image.platform.clone()),
     })

@@ -1,7 +1,7 @@
 //! The symptoms of jobs and schedules.
 
 use ring_state::{Cause, Deployment, Phase, State, Subject, Symptom};
-use ring_types::{DeploymentStatus, ExitStatus, Overlap, ProblemKind, Span, Timestamp};
+use ring_types::{DeploymentStatus, ExitStatus, Overlap, ProblemKind, Reason, Span, Timestamp};
 
 use super::FAILURE_AGE;
 
@@ -23,7 +23,7 @@ pub(super) fn symptom(state: &State, job: &Deployment, now: Timestamp) -> Option
 
 /// A failed run counts until a later one has ended. A run that a user or its successor has stopped says nothing.
 fn of_schedule(state: &State, schedule: &Deployment) -> Option<Symptom> {
-    if schedule.verdict().is_some_and(|verdict| verdict.cause == Some(Cause::InvalidSchedule)) {
+    if schedule.verdict().cause == Some(Cause::InvalidSchedule) {
         return Some(describe(ProblemKind::RunFailed, schedule, ""));
     }
     let runs = state.runs_of(&schedule.spec.namespace, &schedule.spec.name).rev();
@@ -50,14 +50,14 @@ fn endless_run(state: &State, schedule: &Deployment, now: Timestamp) -> Option<S
 fn is_faulty(job: &Deployment) -> bool {
     (job.is_finished_job() && job.status != DeploymentStatus::Completed)
         || job.is_in_phase(Phase::NeedsUser)
-        || job.verdict().is_some_and(|verdict| verdict.cause == Some(Cause::StartFailed))
+        || job.verdict().cause == Some(Cause::StartFailed)
 }
 
 fn describe(kind: ProblemKind, job: &Deployment, prefix: &str) -> Symptom {
     let name = format!("{}/{}", job.spec.namespace, job.spec.name);
     let (summary, cause) = match job.exit.as_ref().and_then(ExitStatus::code) {
         _ if !job.is_finished_job() => ("cannot start".to_owned(), job.message.as_str()),
-        Some(code) if code != 0 && job.reason == "exit_code" && job.spec.parallel.is_none() => {
+        Some(code) if code != 0 && job.reason == Some(Reason::ExitCode) && job.spec.parallel.is_none() => {
             (format!("failed with exit code {code}"), "")
         }
         _ => ("failed".to_owned(), job.message.as_str()),

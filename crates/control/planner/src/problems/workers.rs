@@ -7,7 +7,6 @@ use ring_state::{Cause, Deployment, Instance, Phase, Problem, State, Subject, Sy
 use ring_types::{DeploymentStatus, Name, NodeId, NodeStatus, ProblemKind, TimelineKind, Timestamp, counted};
 
 use super::{FAILURE_AGE, Pace};
-use crate::released::cause;
 
 /// A worker that is down, lacks instances or crashes has one problem.
 const PART: &str = "instances";
@@ -124,9 +123,10 @@ impl Facts<'_> {
             _ if failing.is_some() => (ProblemKind::WorkerDegraded, "is unhealthy".to_owned()),
             _ => return None,
         };
-        let crashed = self.describe_crashes().filter(|_| loops || cause(version) == Some(Cause::Crashing));
-        let quotes_output = failing.is_some() || matches!(cause(version), Some(Cause::Unhealthy | Cause::Unproven));
-        let has_output = quotes_output || crashed.is_some() || matches!(cause(version), Some(Cause::Crashing | Cause::Exited));
+        let crashed = self.describe_crashes().filter(|_| loops || version.verdict().cause == Some(Cause::Crashing));
+        let quotes_output = failing.is_some() || matches!(version.verdict().cause, Some(Cause::Unhealthy | Cause::Unproven));
+        let has_output =
+            quotes_output || crashed.is_some() || matches!(version.verdict().cause, Some(Cause::Crashing | Cause::Exited));
         let next = if has_output { self.next_after_crash() } else { format!("ring status {}", Subject::of(worker)) };
         let message = Some(version.message.clone()).filter(|message| !message.is_empty());
         let text = failing.or(crashed).or(message).or_else(|| self.describe_crashes()).unwrap_or_default();
@@ -180,7 +180,7 @@ impl Facts<'_> {
 
 /// An instance in a crash loop serves for a moment after each start, so it counts only after its proof.
 fn stable_count(state: &State, version: &Deployment) -> u32 {
-    let proven = version.verdict().filter(|verdict| verdict.cause == Some(Cause::Crashing)).map(|verdict| verdict.proven);
+    let proven = Some(version.verdict()).filter(|verdict| verdict.cause == Some(Cause::Crashing)).map(|verdict| verdict.proven);
     state.serving_count(version).min(proven.unwrap_or(u32::MAX))
 }
 
@@ -190,7 +190,7 @@ fn has_fault(state: &State, version: &Deployment) -> bool {
         NodeUnreachable, ReferenceMissing, StartFailed, TooLarge, Unhealthy, UnknownUser, UploadConflict,
     };
     let is_fault = matches!(
-        cause(version),
+        version.verdict().cause,
         Some(
             Crashing
                 | Unhealthy
@@ -215,7 +215,7 @@ fn has_fault(state: &State, version: &Deployment) -> bool {
 
 /// A migration or a pull can take long.
 fn waits_normally(version: &Deployment) -> bool {
-    matches!(cause(version), Some(Cause::Dependency | Cause::Pulling | Cause::Promotion | Cause::Updating))
+    matches!(version.verdict().cause, Some(Cause::Dependency | Cause::Pulling | Cause::Promotion | Cause::Updating))
 }
 
 fn failing_check(state: &State, version: &Deployment) -> Option<String> {
@@ -258,7 +258,7 @@ fn failed_update(state: &State, failed: &Deployment, now: Timestamp) -> Option<S
 }
 
 fn waiting_canary(update: &Deployment) -> Option<Symptom> {
-    (cause(update) == Some(Cause::Promotion)).then(|| {
+    (update.verdict().cause == Some(Cause::Promotion)).then(|| {
         let (subject, summary) = (Subject::of(update), "has a canary that waits for promotion");
         let next = format!("ring status {subject}");
         Symptom { since: Some(update.updated_at), ..Symptom::new(ProblemKind::CanaryWaits, subject, summary, "", next) }

@@ -39,7 +39,7 @@ impl DeploymentPlanner<'_, '_> {
         let has_data = worker.spec.data_folders().next().is_some() || state.has_slot_data(worker);
         let versions = || state.deployments_named(&worker.spec.namespace, &worker.spec.name);
         let is_paired = has_data || versions().any(|version| version.has_open_slot_update());
-        if is_paired && state.protects_data() && versions().any(|other| self.placer.has_created(other.id)) {
+        if is_paired && versions().any(|other| self.placer.has_created(other.id)) {
             // The rules for writers see only stored instances. The new instance of the other version causes another plan.
             missing.clear();
         } else if worker.is_rolling_out() && worker.has_strategy(Strategy::BySlot) {

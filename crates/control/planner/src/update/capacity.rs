@@ -34,9 +34,8 @@ pub(crate) fn may_need_capacity(deployment: &Deployment) -> bool {
 
 /// Returns true if the next instance can be prepared while `evicted` still runs. A prepared container already has its GPUs,
 /// and the state machine lends it only the capacity of its parent.
-fn can_prepare(state: &State, child: &Deployment, evicted: &Instance) -> bool {
-    let supports_hold = state.node(evicted.node).is_some_and(|node| node.supports_hold());
-    supports_hold && child.spec.gpus() == 0 && child.parent == Some(evicted.deployment)
+fn can_prepare(child: &Deployment, evicted: &Instance) -> bool {
+    child.spec.gpus() == 0 && child.parent == Some(evicted.deployment)
 }
 
 /// Returns true if the new version needs another instance and nothing but capacity can prevent it.

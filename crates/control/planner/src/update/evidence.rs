@@ -5,9 +5,8 @@ use ring_types::{Goal, InstanceState};
 
 use crate::messages;
 
-/// Whether a check or a route has not reached the instance. Older agents report no evidence, so their instances lack none.
+/// Whether a check or a route has not reached the instance.
 pub(super) fn lacks(state: &State, instance: &Instance, deployment: &Deployment) -> bool {
-    // Cluster version 5 stores only `ready`.
     let is_unproven = instance.health.as_deref().is_some_and(|health| health.unproven.is_some() || !health.ready);
     is_unproven || cut_off_node(state, instance, deployment).is_some() || is_out_of_reach(state, instance, deployment)
 }

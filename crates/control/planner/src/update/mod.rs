@@ -20,7 +20,7 @@ use ring_state::{
     Action, Deployment, Instance, RejectedNodes, RejectionReason, RolloutPhase, State, Strategy, may_run, parent_replicas,
 };
 use ring_types::{
-    CheckAction, DeploymentStatus, ExitOutcome, FailingCheck, Goal, InstanceId, InstanceState, Obstacle, Span, StopCause,
+    CheckAction, DeploymentStatus, ExitOutcome, FailingCheck, Goal, InstanceId, InstanceState, Obstacle, Reason, Span, StopCause,
     Timestamp,
 };
 
@@ -378,7 +378,7 @@ fn start_period(deployment: &Deployment) -> Span {
 /// The result of a rollout.
 pub(crate) enum RolloutEnd {
     Completed,
-    Failed { reason: String, message: String },
+    Failed { reason: Option<Reason>, message: String },
 }
 
 impl RolloutEnd {
@@ -390,11 +390,11 @@ impl RolloutEnd {
         let deadline = deployment.rollout_deadline();
         let active =
             matches!(deployment.status, DeploymentStatus::Pending | DeploymentStatus::Creating | DeploymentStatus::Running);
-        let detail = Some(deployment.message.as_str()).filter(|_| !active || deployment.reason != "rolling_out");
+        let detail = Some(deployment.message.as_str()).filter(|_| !active || deployment.reason != Some(Reason::RollingOut));
         let old = messages::old_version(state, deployment);
         let message =
             messages::rollout_overdue(progress.ready, deployment.phase_replicas(), deadline, detail.unwrap_or_default(), &old);
-        Self::Failed { reason: "rollout_deadline".to_owned(), message }
+        Self::Failed { reason: Some(Reason::RolloutDeadline), message }
     }
 
     /// Returns the failure of a new version that more time cannot correct.
@@ -408,16 +408,25 @@ impl RolloutEnd {
                 ExitOutcome::NotStarted { message, .. } => Some(message),
                 _ => None,
             });
-            return Some(Self::Failed {
-                reason: derived.status.to_string(),
-                message: failed(detail.unwrap_or(&derived.message)),
-            });
+            return Some(Self::Failed { reason: failure_reason(derived), message: failed(detail.unwrap_or(&derived.message)) });
         }
         let has_failed =
             matches!(derived.status, DeploymentStatus::CrashLoopBackOff | DeploymentStatus::InsufficientResources) || stopped;
         has_failed.then(|| {
-            let reason = if stopped { derived.reason.clone() } else { derived.status.to_string() };
+            let reason = if stopped { derived.reason } else { failure_reason(derived) };
             Self::Failed { reason, message: failed(&derived.message) }
         })
+    }
+}
+
+/// A failed update has the status `failed`, so its reason names the status that has caused the failure.
+fn failure_reason(derived: &DerivedStatus) -> Option<Reason> {
+    match derived.status {
+        DeploymentStatus::CrashLoopBackOff => Some(Reason::CrashLoopBackOff),
+        DeploymentStatus::InsufficientResources => Some(Reason::InsufficientResources),
+        DeploymentStatus::CreateContainerError => Some(Reason::CreateContainerError),
+        DeploymentStatus::ConfigError => Some(Reason::ConfigError),
+        DeploymentStatus::FileSystemError => Some(Reason::FileSystemError),
+        _ => derived.reason,
     }
 }

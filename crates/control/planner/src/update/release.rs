@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ring_state::{Cause, Deployment, EndRelease, Phase, Release, ReleaseCommand, ReleaseMember, State};
 use ring_types::{
-    Condition, DeploymentId, DeploymentStatus, Feature, InstanceState, Kind, Name, ReleaseStatus, Span, Specification, Timestamp,
+    Condition, DeploymentId, DeploymentStatus, InstanceState, Kind, Name, ReleaseStatus, Span, Specification, Timestamp,
 };
 
 use crate::deployment::dependencies;
@@ -31,7 +31,7 @@ pub fn plan_releases(state: &State, when: PlanTime, ids: &mut dyn IdSource) -> V
 
 /// The command for a failure, which may start the rollback.
 fn fail(state: &State, release: &Release, (member, message): (&Name, String), ids: &mut dyn IdSource) -> ReleaseCommand {
-    let member = state.has(Feature::WatchedReleases).then(|| member.clone());
+    let member = Some(member.clone());
     let id_seed = Some(ids.deployment());
     ReleaseCommand::End(EndRelease { release: release.key(), status: ReleaseStatus::Failed, message, id_seed, member })
 }
@@ -62,7 +62,7 @@ fn failed_under_watch<'s>(state: &'s State, release: &'s Release, since: Timesta
 }
 
 fn has_failed_since(state: &State, worker: &Deployment, since: Timestamp) -> bool {
-    let Some(verdict) = worker.verdict() else { return false };
+    let verdict = worker.verdict();
     // The cause stays `crashing` for each later start, if the worker has crashed once before its success.
     let has_restarted = || state.instances_of(worker.id).any(|one| one.restarts > 0 && one.created_at > since);
     match verdict.cause {
@@ -133,8 +133,8 @@ fn progress(state: &State, release: &Release, member: &ReleaseMember, id: Deploy
     if member.finished && !state.is_final(deployment) {
         return Progress::Finished(id);
     }
-    let verdict = deployment.verdict().map(|verdict| (verdict.phase, verdict.cause));
-    match verdict.unwrap_or_else(|| (unjudged_phase(state, release, deployment, when), None)) {
+    let verdict = deployment.verdict();
+    match (verdict.phase, verdict.cause) {
         (Phase::Done, _) => Progress::Finished(id),
         (Phase::Failed, Some(Cause::DependencyFailed)) => Progress::Blocked(failure_message(release, deployment)),
         (Phase::Failed, _) => Progress::Failed(failure_message(release, deployment)),
@@ -149,17 +149,6 @@ fn withdrawn(state: &State, release: &Release, member: &ReleaseMember) -> Progre
     } else {
         Progress::Withdrawn(ReleaseStatus::Failed, format!("a user deleted {kind} '{name}', or cancelled its update"))
     }
-}
-
-/// The phase of a member in a cluster that stores no verdicts yet.
-fn unjudged_phase(state: &State, release: &Release, member: &Deployment, when: PlanTime) -> Phase {
-    if state.is_final(member) || member.status == DeploymentStatus::InsufficientResources {
-        return Phase::Failed;
-    }
-    let was_updated = member.rollout.is_some() && member.created_at >= release.created_at;
-    let is_ready = || was_updated || update::progress(state, member, when).ready >= member.desired_replicas();
-    let runs = member.spec.kind == Kind::Worker && !member.is_rolling_out() && member.status == DeploymentStatus::Running;
-    if runs && is_ready() { Phase::Done } else { Phase::Progressing }
 }
 
 fn failure_message(release: &Release, deployment: &Deployment) -> String {

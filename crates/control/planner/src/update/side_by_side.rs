@@ -1,7 +1,7 @@
 //! Plans a new version that runs beside all old instances: a canary, or a blue-green version during `keep_previous`.
 
 use ring_state::{Action, CanaryStep};
-use ring_types::Condition;
+use ring_types::Reason;
 
 use super::RolloutProgress;
 use crate::deployment::DeploymentPlanner;
@@ -40,15 +40,15 @@ impl DeploymentPlanner<'_, '_> {
     }
 
     /// Returns the reason and the message for the status of a new version that keeps its parent.
-    pub(crate) fn side_by_side_status(&self, progress: RolloutProgress) -> (&'static str, String) {
+    pub(crate) fn side_by_side_status(&self, progress: RolloutProgress) -> (Reason, String) {
         let (child, replicas) = (self.deployment, self.deployment.phase_replicas());
         match child.keeps_parent_until() {
-            _ if progress.ready < replicas => (Condition::RollingOut.as_str(), messages::starting(progress.ready, replicas)),
-            Some(until) => ("keeping_previous", messages::keeps_previous(until)),
+            _ if progress.ready < replicas => (Reason::RollingOut, messages::starting(progress.ready, replicas)),
+            Some(until) => (Reason::KeepingPrevious, messages::keeps_previous(until)),
             None if child.canary_policy().is_some_and(|policy| policy.duration.is_some()) => {
-                ("canary_observing", messages::ready(child))
+                (Reason::CanaryObserving, messages::ready(child))
             }
-            None => ("canary_waiting", messages::ready(child)),
+            None => (Reason::CanaryWaiting, messages::ready(child)),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Derives the status of a worker.
 
 use ring_state::{Cause, PlacementFailure, Strategy};
-use ring_types::{Condition, DeploymentStatus, ExitStatus, InstanceState, OnNodeLoss, StopCause, UnknownExit};
+use ring_types::{Condition, DeploymentStatus, ExitStatus, InstanceState, OnNodeLoss, Reason, UnknownExit};
 
 use super::restarts::crash;
 use super::slots::{self, Slot, SlotState};
@@ -42,7 +42,7 @@ pub(super) fn derive(
         && derived.message.is_empty()
         && let Some(cause) = evidence::describe(planner.state, planner.deployment)
     {
-        (derived.reason, derived.message) = ("unproven".to_owned(), cause);
+        (derived.reason, derived.message) = (Some(Reason::Unproven), cause);
     }
     derived
 }
@@ -55,7 +55,7 @@ pub(super) fn with_rollout(
     planner: &DeploymentPlanner<'_, '_>,
 ) -> DerivedStatus {
     let deployment = planner.deployment;
-    let mut reason = Condition::RollingOut.as_str();
+    let mut reason = Reason::RollingOut;
     let message = match role {
         RolloutRole::Alone => return derived,
         RolloutRole::Parent(child) if child.keeps_parent() => messages::canary::beside(child),
@@ -84,7 +84,7 @@ pub(super) fn with_rollout(
     }
     let active = matches!(derived.status, DeploymentStatus::Pending | DeploymentStatus::Creating | DeploymentStatus::Running);
     if active && derived.message.is_empty() {
-        reason.clone_into(&mut derived.reason);
+        derived.reason = Some(reason);
         derived.message = message;
     }
     derived
@@ -109,7 +109,7 @@ fn base_status(planner: &DeploymentPlanner<'_, '_>, findings: &Findings, noted: 
     match &findings.blocker {
         Some(Blocker::Placement(refused)) if refused.too_large && !live => {
             let message = noted.map(messages::too_large).unwrap_or_default();
-            return DerivedStatus::with_reason(DeploymentStatus::InsufficientResources, "insufficient_resources", message)
+            return DerivedStatus::with_reason(DeploymentStatus::InsufficientResources, Reason::InsufficientResources, message)
                 .with_finding(Finding::failed(Cause::TooLarge));
         }
         Some(Blocker::Reference(missing)) => return DerivedStatus::lacks(missing),
@@ -139,8 +139,8 @@ fn finished(planner: &DeploymentPlanner<'_, '_>, findings: &Findings, slots: &[S
     let status = if is_over { DeploymentStatus::Failed } else { current_status(planner, findings, slots) };
     let interruption = planner.views.iter().find(|view| view.exit() == Some(exit)).and_then(InstanceView::interruption);
     let message = messages::not_restarted(&messages::describe_interrupted(&exit.outcome, interruption));
-    let derived = DerivedStatus::with_reason(status, status::exit_reason(&exit.outcome), message)
-        .with_finding(Finding::failed(Cause::Exited));
+    let derived =
+        DerivedStatus::with_reason(status, Reason::of_exit(&exit.outcome), message).with_finding(Finding::failed(Cause::Exited));
     Some(DerivedStatus { exit: is_over.then(|| exit.clone()), ..derived })
 }
 
@@ -155,10 +155,7 @@ fn stopped_by_check(planner: &DeploymentPlanner<'_, '_>, findings: &Findings, sl
     let message = messages::stopped_by_check(stopped.len() as u32, planner.deployment.desired_replicas(), &detail);
     let others = slots.iter().any(|slot| slot.live().is_some() || slot.state == SlotState::Ended);
     let status = if others { current_status(planner, findings, slots) } else { DeploymentStatus::Error };
-    Some(
-        DerivedStatus::with_reason(status, StopCause::StoppedByCheck.as_str(), message)
-            .with_finding(Finding::failed(Cause::Unhealthy)),
-    )
+    Some(DerivedStatus::with_reason(status, Reason::StoppedByCheck, message).with_finding(Finding::failed(Cause::Unhealthy)))
 }
 
 fn current_status(planner: &DeploymentPlanner<'_, '_>, findings: &Findings, slots: &[Slot]) -> DeploymentStatus {
@@ -196,7 +193,7 @@ fn progress_status(
         (Some(Blocker::Dependency(unmet)), _) => DerivedStatus::waits_for(unmet),
         (_, Some(failure)) => DerivedStatus::not_placed(status, failure, planner),
         _ if planner.deployment.desired_replicas() == 0 => {
-            DerivedStatus::with_reason(status, "scaled_to_zero", messages::scaled_to_zero())
+            DerivedStatus::with_reason(status, Reason::ScaledToZero, messages::scaled_to_zero())
         }
         _ => DerivedStatus::without_reason(status),
     }
@@ -215,20 +212,20 @@ fn start_failure(planner: &DeploymentPlanner<'_, '_>, slots: &[Slot]) -> Option<
     };
     let mut failed = ended.filter(|view| crash(planner, view).is_none() && !is_outdated(view));
     let failure = failed.find_map(InstanceView::start_failure_detail)?;
-    Some(status::from_start_failure(failure))
+    Some(status::from_start_failure(&planner.deployment.spec, failure))
 }
 
 /// Returns the status of a worker with `on_node_loss: fail` after a node loss. A recorded failure stays. Only the reason changes
 /// when a lost node is removed, because it can no longer return.
 fn failed(planner: &DeploymentPlanner<'_, '_>) -> DerivedStatus {
     let deployment = planner.deployment;
-    let other_reason = deployment.status == DeploymentStatus::Failed && deployment.reason != UnknownExit::NodeLost.as_str();
+    let other_reason = deployment.status == DeploymentStatus::Failed && deployment.reason != Some(Reason::NodeLost);
     let lost: Vec<_> = planner.views.iter().filter(|view| is_lost(view)).collect();
     if other_reason || deployment.spec.on_node_loss != OnNodeLoss::Fail || lost.is_empty() {
         return DerivedStatus::recorded(deployment);
     }
     let can_return = lost.iter().any(|view| planner.state.node(view.node).is_some());
     let reason = if can_return { UnknownExit::NodeLost } else { UnknownExit::NodeRemoved };
-    DerivedStatus::with_reason(DeploymentStatus::Failed, reason.as_str(), messages::unknown_exit(reason).to_owned())
+    DerivedStatus::with_reason(DeploymentStatus::Failed, reason.into(), messages::unknown_exit(reason).to_owned())
         .with_finding(Finding::failed(Cause::NodeLost))
 }

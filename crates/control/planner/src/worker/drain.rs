@@ -41,7 +41,8 @@ pub(super) fn evict_next(planner: &mut DeploymentPlanner<'_, '_>, role: RolloutR
 }
 
 fn is_leaving(planner: &DeploymentPlanner<'_, '_>, view: &InstanceView<'_>) -> bool {
-    view.goal == Goal::Run && view.is_live() && planner.state.is_draining(view.node)
+    let is_drained = planner.state.node(view.node).is_some_and(|node| node.drain.is_some() && !node.has_other_format());
+    view.goal == Goal::Run && view.is_live() && is_drained
 }
 
 /// Returns true if all other instances are ready and none is stopping.

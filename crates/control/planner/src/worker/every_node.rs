@@ -1,14 +1,14 @@
 //! The steps that differ for a worker with `replicas: all`. Its slots belong to nodes, so no instance ever moves.
 
 use ring_state::Cause;
-use ring_types::{DeploymentStatus, Goal, StopCause};
+use ring_types::{DeploymentStatus, Goal, Reason, StopCause};
 
 use crate::deployment::{DeploymentPlanner, NewInstance, drain, view};
 use crate::messages;
 use crate::placement::NoFeasibleNode;
 use crate::status::{DerivedStatus, Finding};
 
-/// Removes the instances of nodes that no longer match or are drained. Those of unreachable nodes stay.
+/// Removes the instances of nodes that no longer match or are drained. Those of unreachable and paused nodes stay.
 pub(super) fn leave_nodes(planner: &mut DeploymentPlanner<'_, '_>) {
     drain::stop_overdue(planner, Goal::Remove);
     let (state, worker) = (planner.state, planner.deployment);
@@ -17,6 +17,7 @@ pub(super) fn leave_nodes(planner: &mut DeploymentPlanner<'_, '_>) {
         let cause = match node {
             // An update replaces all instances at once.
             _ if planner.desired == 0 => StopCause::Superseded,
+            Some(node) if node.has_other_format() && !view.record.is_some_and(|record| record.hold) => continue,
             Some(_) if view.finished || state.wants_slot(worker, view.slot) => continue,
             // An instance on hold would begin its step of the update out of turn when the node returns.
             Some(node) if node.matches(&worker.spec) && !view.record.is_some_and(|record| record.hold) => {
@@ -52,10 +53,14 @@ pub(super) fn status_without_nodes(planner: &DeploymentPlanner<'_, '_>) -> Optio
     let spec = &planner.deployment.spec;
     planner.deployment.scale.filter(|scale| spec.every_node && scale.replicas == 0)?;
     Some(if planner.state.nodes().any(|node| node.matches(spec)) {
-        DerivedStatus::with_reason(DeploymentStatus::Pending, "not_placed", messages::no_available_node())
+        DerivedStatus::with_reason(DeploymentStatus::Pending, Reason::NotPlaced, messages::no_available_node())
             .with_finding(Finding::progressing(Cause::NoCapacity))
     } else {
-        DerivedStatus::with_reason(DeploymentStatus::InsufficientResources, "no_matching_node", messages::no_matching_node(spec))
-            .with_finding(Finding::failed(Cause::NoNode))
+        DerivedStatus::with_reason(
+            DeploymentStatus::InsufficientResources,
+            Reason::NoMatchingNode,
+            messages::no_matching_node(spec),
+        )
+        .with_finding(Finding::failed(Cause::NoNode))
     })
 }

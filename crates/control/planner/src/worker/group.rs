@@ -22,7 +22,7 @@ pub(super) fn follow(planner: &mut DeploymentPlanner<'_, '_>) {
     if !moves || state.data_node(worker, 0) == Some(from) || planner.is_new_leader() {
         return;
     }
-    // Released clients know no cause for a move to the data.
+    // A move to the data has no cause of its own.
     let cause = if state.is_draining(from) { StopCause::Drained } else { StopCause::ScaledDown };
     for view in planner.views.iter_mut().filter(|view| view.goal == Goal::Run && view.is_live() && view.node == from) {
         view::set_goal(view, Goal::Remove, cause, planner.out);

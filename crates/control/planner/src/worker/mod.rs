@@ -13,7 +13,7 @@ mod stopped;
 use std::collections::BTreeSet;
 
 use ring_state::{Instance, RejectionReason, Strategy};
-use ring_types::{DeploymentStatus, Goal, InstanceState, OnNodeLoss, Span, StopCause, Timestamp, UnknownExit};
+use ring_types::{DeploymentStatus, Goal, InstanceState, OnNodeLoss, Reason, Span, StopCause, Timestamp, UnknownExit};
 
 use crate::deployment::view::{self, InstanceView};
 use crate::deployment::{Blocker, DeploymentPlanner, NewInstance, PlacementMode};
@@ -67,7 +67,7 @@ pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
     let handover = if is_child { planner.handover() } else { Handover::Done };
     if let Handover::Failed(cause) = &handover {
         let message = messages::rollout_failed(cause, &messages::old_version(planner.state, planner.deployment));
-        planner.end_rollout(RolloutEnd::Failed { reason: "route_not_moved".to_owned(), message });
+        planner.end_rollout(RolloutEnd::Failed { reason: Some(Reason::RouteNotMoved), message });
         return;
     }
     let holds_route = handover != Handover::Done;

@@ -5,7 +5,7 @@
 //! would spread the deployment less evenly. The instance then stays on its node.
 
 use ring_state::{Action, Migration, State};
-use ring_types::{Goal, NodeStatus, StopCause};
+use ring_types::{Goal, StopCause};
 
 use super::drain;
 use super::slots::{self, SlotState};
@@ -60,10 +60,16 @@ fn next_migration(planner: &DeploymentPlanner<'_, '_>) -> Option<(usize, Migrati
 }
 
 fn next_step(planner: &mut DeploymentPlanner<'_, '_>, role: RolloutRole<'_>, index: usize, pending: Migration) -> MigrationStep {
-    let open = |node: &ring_state::Node| node.status == NodeStatus::Ready && node.schedulable;
+    let open = |node: &ring_state::Node| node.is_in_service() && node.schedulable;
     let is_open = planner.state.node(pending.to).is_some_and(|node| open(node));
     let has_expired = pending.until <= planner.now || planner.deployment.status.is_final();
-    if has_expired || !is_open || planner.state.has_slot_data(planner.deployment) || !matches!(role, RolloutRole::Alone) {
+    let is_paused = planner.state.node(planner.views[index].node).is_some_and(|node| node.has_other_format());
+    if has_expired
+        || !is_open
+        || is_paused
+        || planner.state.has_slot_data(planner.deployment)
+        || !matches!(role, RolloutRole::Alone)
+    {
         return MigrationStep::Cancel;
     }
     planner.out.wake_at(pending.until);

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use ring_state::Action;
-use ring_types::{ExitOutcome, Interruption, Span, StopCause, Timestamp, UnknownExit};
+use ring_types::{ExitOutcome, Interruption, Reason, Span, Timestamp, UnknownExit};
 
 use super::slots::{self, Slot, SlotState};
 use super::{Findings, health};
 use crate::deployment::view::InstanceView;
 use crate::deployment::{DeploymentPlanner, NewInstance, backoff};
-use crate::{messages, released};
+use crate::messages;
 
 /// An update fails after this number of restarts of one slot without a healthy time. The old version keeps running.
 const MAX_UPDATE_RESTARTS: u32 = 5;
@@ -27,8 +27,8 @@ pub(super) struct Crash {
 }
 
 impl Crash {
-    pub(super) fn reason(&self) -> &'static str {
-        if self.check.is_some() { StopCause::Unhealthy.as_str() } else { crate::status::exit_reason(&self.outcome) }
+    pub(super) fn reason(&self) -> Reason {
+        if self.check.is_some() { Reason::Unhealthy } else { Reason::of_exit(&self.outcome) }
     }
 
     pub(super) fn text(&self) -> String {
@@ -89,7 +89,7 @@ pub(super) fn stopped_slots(planner: &DeploymentPlanner<'_, '_>, slots: &[Slot])
         let Some((view, crash)) = ended_instance(planner, slot).and_then(|view| Some((view, crash(planner, view)?))) else {
             continue;
         };
-        let restarts = released::restarts(planner.state, planner.deployment, view.record.map_or(0, |record| record.restarts));
+        let restarts = view.record.map_or(0, |record| record.restarts);
         // The program itself can exit with 126 or 127. A missing command ends at once, at its first start, and in all slots.
         let never_started = crash.permanent_failure().is_some() && restarts == 0 && !others_run && ended_at_once(view);
         if restarts < limit && !never_started {
@@ -113,7 +113,7 @@ pub(super) fn next_instance(
 ) -> Option<NewInstance> {
     let view = ended_instance(planner, slot)?.clone();
     let crash = crash(planner, &view);
-    let count = released::restarts(planner.state, planner.deployment, view.record.map_or(0, |record| record.restarts)) + 1;
+    let count = view.record.map_or(0, |record| record.restarts) + 1;
     let due = restart_time(planner, &view, crash.is_some().then_some(count));
     if due <= planner.now {
         return Some(NewInstance { slot: slot.number, attempt: view.attempt + 1, restart: crash.is_some() });
@@ -130,8 +130,7 @@ pub(super) fn next_instance(
 /// Returns when an ended slot starts again. `crashed` is the number of the next restart after a crash.
 fn restart_time(planner: &mut DeploymentPlanner<'_, '_>, view: &InstanceView<'_>, crashed: Option<u32>) -> Timestamp {
     let Some(record) = view.record else { return planner.now };
-    let own = record.start_failures + 1;
-    let failures = if planner.state.supports_worker_recovery() { own } else { planner.deployment.start_failures.max(1) };
+    let failures = record.start_failures + 1;
     let count = match (crashed, view.start_failure()) {
         (Some(count), _) => count,
         (None, Some(_)) => failures,

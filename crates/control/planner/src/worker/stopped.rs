@@ -1,7 +1,7 @@
 //! Plans a worker that a user has stopped. It keeps the output of its last instances.
 
 use ring_state::Cause;
-use ring_types::{Condition, DeploymentStatus, Goal, InstanceState, StopCause};
+use ring_types::{Condition, DeploymentStatus, Goal, InstanceState, Reason, StopCause};
 
 use crate::deployment::{DeploymentPlanner, view};
 use crate::messages;
@@ -22,7 +22,7 @@ pub(super) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
     }
     planner.record_placement(None);
     let mut derived =
-        DerivedStatus::with_reason(DeploymentStatus::Pending, "stopped", messages::stopped(&planner.deployment.spec))
+        DerivedStatus::with_reason(DeploymentStatus::Pending, Reason::Stopped, messages::stopped(&planner.deployment.spec))
             .with_finding(Finding::failed(Cause::Stopped));
     if planner.views.iter().any(|view| view.is_live() && !view.is_reachable(planner.state)) {
         derived.conditions.push(Condition::NodeUnreachable);

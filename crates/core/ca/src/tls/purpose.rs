@@ -5,7 +5,7 @@ use rustls::server::ClientHello;
 /// The purpose is only a claim, so it selects a queue and gives no permission.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Purpose {
-    /// Agents, joining hosts, and all connections of older releases.
+    /// Agents and joining hosts.
     #[default]
     Other,
     /// Heartbeats and requests between control nodes.
@@ -14,7 +14,7 @@ pub enum Purpose {
 }
 
 impl Purpose {
-    /// An additional protocol name for ALPN. Each release selects `h2` and ignores this one.
+    /// An additional protocol name for ALPN. The server selects `h2` and ignores this one.
     pub(super) const fn protocol(self) -> Option<&'static [u8]> {
         match self {
             Self::Other => None,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{Feature, Name, TokenId, UserId};
+use ring_types::{Name, TokenId, UserId};
 
 use super::{CommandResult, Tx};
 use crate::commands::refusal::reason;
@@ -55,9 +55,7 @@ impl Tx<'_> {
     /// Deletes the sessions and tokens that a change of the user invalidates.
     fn revoke_after(&mut self, update: &UserUpdate, new_role: bool) {
         let new_password = update.password_hash.is_some();
-        // Older releases end all tokens with a new password, and each control node must compute the same state.
-        let keeps_tokens = self.state.has(Feature::RevokeTokens) && !update.revoke_tokens;
-        if new_role || (new_password && !keeps_tokens) || update.revoke_tokens {
+        if new_role || update.revoke_tokens {
             self.revoke(update.id, |_| true);
         } else if new_password {
             self.revoke(update.id, |token| token.name.is_empty());

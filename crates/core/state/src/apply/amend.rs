@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ring_types::{
-    DeploymentId, DeploymentStatus, ExitOutcome as Ended, Feature, Goal, InstanceState, Kind, Parallel, Specification, StopCause,
+    DeploymentId, DeploymentStatus, ExitOutcome as Ended, Goal, InstanceState, Kind, Parallel, Specification, StopCause,
 };
 
 use super::slot_homes::Homes;
@@ -86,7 +86,7 @@ impl Tx<'_> {
 
     pub(super) fn resume(&mut self, id: DeploymentId) -> bool {
         let Some(stopped) = self.state.deployment(id).filter(|d| d.stopped).cloned() else { return false };
-        self.edit_deployment(&stopped, |d| (d.stopped, d.reason, d.message) = (false, String::new(), String::new()));
+        self.edit_deployment(&stopped, |d| (d.stopped, d.reason, d.message) = (false, None, String::new()));
         self.event(id, EventLevel::Info, EventKind::Scaled, EventSubject::NONE, "start requested".to_owned());
         true
     }
@@ -122,13 +122,13 @@ impl Tx<'_> {
         request: &ApplyDeployment,
     ) -> Option<DeploymentOutcome> {
         let (old, new) = (current.spec.parallel?, request.spec.parallel?);
-        if old.parallelism == new.parallelism || !self.state.has(Feature::JobParallelismInPlace) {
+        if old.parallelism == new.parallelism {
             return None;
         }
         let parallel = Some(Parallel { parallelism: new.parallelism, ..old });
         let spec = Arc::new(Specification { parallel, ..Specification::clone(&current.spec) });
         let changed = Deployment { spec, ..Deployment::clone(current) };
-        if !differs_only_in_place(&changed, request, true) {
+        if !differs_only_in_place(&changed, request) {
             return None;
         }
         self.replace_spec(current, with_policies(&changed.spec, &request.spec));
@@ -144,10 +144,8 @@ impl Tx<'_> {
         for instance in existing.cloned().collect::<Vec<_>>() {
             self.put_instance(Instance { generation: instance.generation.next(), ..Instance::clone(&instance) });
         }
-        if self.state.protects_data() {
-            let homes = if self.state.has_slot_data(current) { Homes::Current } else { Homes::Outdated };
-            self.adopt_instances(current.id, homes);
-        }
+        let homes = if self.state.has_slot_data(current) { Homes::Current } else { Homes::Outdated };
+        self.adopt_instances(current.id, homes);
     }
 
     /// Frees the slots that ring no longer restarts, so that the planner fills them again. Returns whether there were any.
@@ -168,7 +166,7 @@ impl Tx<'_> {
         self.edit_deployment(&latest, |d| {
             (d.restart_count, d.start_failures) = (0, 0);
             if has_failed {
-                (d.status, d.reason, d.message) = (DeploymentStatus::Pending, String::new(), String::new());
+                (d.status, d.reason, d.message) = (DeploymentStatus::Pending, None, String::new());
                 d.exit = None;
             }
         });
@@ -184,15 +182,15 @@ fn digest(password: Option<&RegistryPassword>) -> Option<&[u8; 32]> {
 }
 
 /// The deployment equals the requested one, except for values that change in place.
-pub(super) fn differs_only_in_place(deployment: &Deployment, request: &ApplyDeployment, restart: bool) -> bool {
+pub(super) fn differs_only_in_place(deployment: &Deployment, request: &ApplyDeployment) -> bool {
     let same_password = digest(deployment.registry_password.as_ref()) == digest(request.registry_password.as_ref());
-    same_password && equal_apart_from_policies(&deployment.spec, &request.spec, restart)
+    same_password && equal_apart_from_policies(&deployment.spec, &request.spec)
 }
 
-/// Compares all but the replicas, the update policy, the rules for data and, if `restart` is set, the restart policy.
-pub(super) fn equal_apart_from_policies(old: &Specification, new: &Specification, restart: bool) -> bool {
+/// Compares all but the replicas and the policies for restarts, updates and data.
+pub(super) fn equal_apart_from_policies(old: &Specification, new: &Specification) -> bool {
     let amended = with_policies(old, new);
-    Specification { replicas: new.replicas, restart: if restart { new.restart } else { old.restart }, ..amended } == *new
+    Specification { replicas: new.replicas, ..amended } == *new
 }
 
 /// `spec` with the policies of `requested` for restarts, updates and data. They concern no running process, so no instance restarts.

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use ring_types::{
-    BackupLocation, BackupPolicy, BucketOptions, Feature, HookKind, Name, Retention, SubjectKind, TimelineKind, Timestamp,
-    TransferPhase, VolumeId,
+    BackupLocation, BackupPolicy, BucketOptions, HookKind, Name, Retention, SubjectKind, TimelineKind, Timestamp, TransferPhase,
+    VolumeId,
 };
 
 use super::timeline::Happening;
@@ -99,8 +99,8 @@ impl Tx<'_> {
 
     /// Compares the policies of a request with the accepted retentions. The state still has the earlier policies.
     pub(super) fn follow_retentions(&mut self, request: &ApplyDeployment) {
-        let (namespace, is_guarded) = (&request.spec.namespace, self.state.has(Feature::GuardedRetention));
-        for mount in request.spec.volumes.iter().filter(|mount| mount.backup.is_some() && is_guarded) {
+        let namespace = &request.spec.namespace;
+        for mount in request.spec.volumes.iter().filter(|mount| mount.backup.is_some()) {
             for volume in self.state.volumes_in(namespace).filter(|one| mount.names(&one.name)).cloned().collect::<Vec<_>>() {
                 // Retention counts only the backups of the current data, and an unused volume has none.
                 let is_confirmed = request.confirms_retention || !volume.used;
@@ -111,7 +111,7 @@ impl Tx<'_> {
 
     /// The retention for a backup that starts now.
     pub(super) fn retention_for_backup(&mut self, namespace: &Name, name: &Name, requested: Retention) -> Retention {
-        let volume = self.state.volume_named(namespace, name).filter(|_| self.state.has(Feature::GuardedRetention)).cloned();
+        let volume = self.state.volume_named(namespace, name).cloned();
         let policy = self.state.backup_policy(namespace, name).map(|(_, policy)| policy.clone());
         volume.map_or(requested, |volume| self.follow_retention(&volume, policy.as_ref(), false).union(requested))
     }
@@ -131,7 +131,7 @@ impl Tx<'_> {
     /// Requests a snapshot in each target with a schedule, because the last one names a copy that was replaced.
     pub(super) fn request_snapshots(&mut self) {
         let is_active = |target: &&Arc<BackupTarget>| target.snapshot_plan.is_some() && !target.suspended;
-        let targets = self.state.backup_targets().filter(is_active).filter(|_| self.state.has(Feature::VolumeLineage));
+        let targets = self.state.backup_targets().filter(is_active);
         for target in targets.cloned().collect::<Vec<_>>() {
             self.put_target(BackupTarget { snapshot_requested: Some(self.at), ..BackupTarget::clone(&target) });
         }
@@ -180,7 +180,7 @@ impl Tx<'_> {
 
     /// Records the result of an ended transfer, if it says something about the backups of its volume.
     pub(super) fn record_backup(&mut self, transfer: &Transfer) {
-        let is_damaged = transfer.progress.has_found_damage();
+        let is_damaged = transfer.progress.is_damage;
         if let TransferWork::Restore { target, origin, origin_namespace, .. } = &transfer.work
             && let namespace = origin_namespace.as_ref().unwrap_or(&transfer.namespace)
             && let Some(volume) = self.state.volume_named(namespace, origin).filter(|_| is_damaged)
@@ -199,7 +199,7 @@ impl Tx<'_> {
         if own.is_some_and(|(_, own)| (&own.target, own.mode) != (&policy.target, policy.mode)) {
             return;
         }
-        let (at, stored) = (self.at, transfer.stored.clone().filter(|_| self.state.has(Feature::VolumeLineage)));
+        let (at, stored) = (self.at, transfer.stored.clone());
         self.edit_record(&policy.target, copy.old, |record| {
             if stored.is_some() {
                 record.is_unverified = transfer.is_unverified;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use ring_types::ingress::IngressSettings;
 use ring_types::{
-    ClusterIncarnation, DataFormat, Epoch, Feature, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, RequestId,
-    SubjectKind, TimelineKind, Timestamp,
+    ClusterIncarnation, DataFormat, Epoch, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, RequestId, SubjectKind,
+    TimelineKind, Timestamp,
 };
 
 use super::timeline::Happening;
@@ -29,7 +29,7 @@ impl Tx<'_> {
             ca_key_sealed: request.ca_key_sealed.clone(),
             generation: ClusterIncarnation::FIRST,
             first_member: MemberId(0),
-            network_enabled: request.level.has(Feature::Network),
+            network_enabled: true,
             address_plan: None,
             ingress: IngressSettings::default(),
             acme_account: None,
@@ -51,20 +51,9 @@ impl Tx<'_> {
             version: self.revision,
         };
         self.put(Row::Member(Arc::new(member)));
-        self.raise_level(request.level)?;
+        self.put(Row::Level(FormatRow { format: DataFormat::CURRENT }));
         if let Ok(name) = Name::new("admin") {
             self.create_user(request.admin, &name, &request.admin_password_hash, Role::Admin)?;
-        }
-        Ok(Reply::Done)
-    }
-
-    pub(super) fn raise_level(&mut self, level: DataFormat) -> CommandResult {
-        if level > self.state.cluster_version() {
-            let protected_data = self.state.protects_data();
-            self.put(Row::Level(FormatRow { level }));
-            if self.state.protects_data() && !protected_data {
-                self.adopt_existing_data();
-            }
         }
         Ok(Reply::Done)
     }
@@ -170,7 +159,7 @@ impl Tx<'_> {
     /// Whether a control node other than `own` has this name.
     fn is_other_member_name(&self, name: &Name, own: Option<MemberId>) -> bool {
         let other = |m: &Arc<Member>| m.name == *name && m.state != MemberState::Removed && Some(m.id) != own;
-        self.state.has(Feature::UniqueHostNames) && self.state.members().any(other)
+        self.state.members().any(other)
     }
 
     /// Whether a node other than `own` has this name. The node of a removed control node does not count, because that host may
@@ -178,7 +167,7 @@ impl Tx<'_> {
     fn is_other_node_name(&self, name: &Name, own: Option<NodeId>) -> bool {
         let was_removed = |id| self.state.member(id).is_none_or(|m| m.state == MemberState::Removed);
         let other = |n: &Arc<Node>| n.name == *name && Some(n.id) != own && !n.member.is_some_and(was_removed);
-        self.state.has(Feature::UniqueHostNames) && self.state.nodes().any(other)
+        self.state.nodes().any(other)
     }
 
     pub(super) fn meta(&self) -> Result<Arc<ClusterMeta>, RefusalReason> {
@@ -214,11 +203,10 @@ impl Tx<'_> {
         // A reconnect of the same run keeps its epoch, so that its claims stay valid.
         let same_run = node.boot == boot && !matches!(node.status, NodeStatus::Lost | NodeStatus::Joining);
         let epoch = if same_run { node.epoch } else { node.epoch.next() };
-        let unreachable_since = self.state.has(Feature::LastContact).then_some(self.at);
         let info = self.without_foreign_key(&node, info.clone());
         let outages = self.outages_after(&node, &info);
         self.deliver_stops(&node);
-        let mut changed = Node { info, outages, boot, epoch, held: false, silent_since: unreachable_since, ..Node::clone(&node) };
+        let mut changed = Node { info, outages, boot, epoch, held: false, silent_since: Some(self.at), ..Node::clone(&node) };
         if let Some(drain) = changed.drain.filter(|drain| drain.until_return && node.boot != boot) {
             (changed.drain, changed.schedulable) = (None, !drain.keeps_cordon);
         }
@@ -255,9 +243,6 @@ impl Tx<'_> {
     /// The change can be outdated, for example if it comes from a previous leader. So the time is never before the latest
     /// recorded contact.
     fn silent_since(&self, node: &Node, change: &NodeChange) -> Option<Timestamp> {
-        if !self.state.has(Feature::LastContact) {
-            return change.silent_since;
-        }
         if change.status == NodeStatus::Ready { Some(self.at) } else { change.silent_since.max(node.silent_since) }
     }
 

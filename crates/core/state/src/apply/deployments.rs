@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_types::{Condition, DeploymentId, DeploymentStatus, Feature, Name, Span, Specification};
+use ring_types::{Condition, DeploymentId, DeploymentStatus, Name, Span, Specification};
 
 use super::amend::differs_only_in_place;
 use super::update::previous::History;
@@ -14,7 +14,6 @@ use crate::commands::refusal::{name_of, reason};
 use crate::{
     ApplyConfig, ApplyDeployment, ApplySecret, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel,
     RefusalReason, Reply, Rollout, RolloutPhase, Row, Strategy, Table, Verdict, dependency_cycle, limits,
-    released::texts as released_texts,
 };
 
 /// Options of an apply request.
@@ -164,7 +163,7 @@ impl Tx<'_> {
     /// A failed update whose old version a user has deleted. Lists still show the worker, so its volumes must not vanish.
     fn remaining_failed_update(&self, spec: &Specification) -> Option<Arc<Deployment>> {
         let mut versions = self.state.deployments_named(&spec.namespace, &spec.name);
-        versions.find(|d| !d.deleting && d.has_failed_rollout() && self.state.has(Feature::VolumesOfFailedUpdates)).cloned()
+        versions.find(|d| !d.deleting && d.has_failed_rollout()).cloned()
     }
 
     /// Applies changes that need no new record: none, another number of replicas, or the cancellation of a running update.
@@ -180,23 +179,12 @@ impl Tx<'_> {
             return Some(outcome);
         }
         let spec = &request.spec;
-        let in_place = self.state.supports_worker_recovery();
-        let same = may_stay(current) && differs_only_in_place(current, request, in_place);
-        if same && in_place {
+        if may_stay(current) && differs_only_in_place(current, request) {
             return Some(self.amend(current, spec));
         }
-        if same && *current.spec == **spec {
-            return Some(DeploymentOutcome { id: current.id, outcome: DeploymentChange::Unchanged });
-        }
-        if same && !self.state.is_final(current) {
-            self.scale(current, spec.replicas);
-            return Some(DeploymentOutcome { id: current.id, outcome: DeploymentChange::Scaled });
-        }
         let parent = self.state.parent_of(current).filter(|parent| may_stay(parent)).cloned()?;
-        differs_only_in_place(&parent, request, in_place).then(|| {
-            if in_place {
-                self.set_policies(&parent, spec);
-            }
+        differs_only_in_place(&parent, request).then(|| {
+            self.set_policies(&parent, spec);
             let parent = self.state.deployment(parent.id).unwrap_or(&parent).clone();
             self.cancel_rollout(current, &parent, Some(spec.replicas))
         })
@@ -221,13 +209,13 @@ impl Tx<'_> {
         self.clear_failed_updates(&request.spec);
         let outcome = if let Some(strategy) = strategy {
             if rollout_parent.is_some() {
-                self.mark_deleting(current, &released_texts::deleted_for_newer_update(request.id));
+                self.mark_deleting(current, &format!("its rolling update gives way to {}", request.id));
             }
             self.create(request, &Predecessor::RollingUpdate(&base, RolloutOptions { deadline, strategy }));
             self.begin_rollout(&base, request.id, strategy);
             DeploymentChange::Updated(base.id)
         } else {
-            let volume_origin = self.state.protects_data().then(|| base.volume_owner());
+            let volume_origin = Some(base.volume_owner());
             let source = Deployment { id: current.id, volume_origin, ..Deployment::clone(&base) };
             self.create(request, &Predecessor::Replaced(&source));
             let reason = format!("replaced by {}", request.id);
@@ -253,18 +241,15 @@ impl Tx<'_> {
     /// its successor.
     fn has_only_waited(&self, version: &Deployment) -> bool {
         let waits = !version.released && !version.spec.depends_on.is_empty();
-        waits
-            && version.untested
-            && self.state.instances_of(version.id).next().is_none()
-            && self.state.has(Feature::WatchedReleases)
+        waits && version.untested && self.state.instances_of(version.id).next().is_none()
     }
 
     /// Completes an update whose new version already serves, although its check period has not ended. The next version then
     /// replaces that one. Otherwise it replaces the parent, which keeps its volumes and returns after another failure.
     fn finish_switchover(&mut self, current: &Arc<Deployment>) -> Arc<Deployment> {
         let works = current.restart_count == 0 && self.state.serving_count(current) >= self.state.required_replicas(current);
-        let switched = current.has_strategy(Strategy::AtOnce) && current.is_rolling_out() && self.state.has_switched(current);
-        let switched = switched && (works || !self.state.has(Feature::LastGoodVersion));
+        let switched =
+            current.has_strategy(Strategy::AtOnce) && current.is_rolling_out() && self.state.has_switched(current) && works;
         // A promoted blue-green version has all requests, which must not return to its parent.
         let switched = switched || (current.has_standby_parent() && self.state.serving_count(current) > 0);
         if let Some(parent) = self.state.parent_of(current).filter(|_| switched).cloned() {
@@ -296,7 +281,7 @@ impl Tx<'_> {
             created_at: self.at,
             updated_at: self.at,
             status: DeploymentStatus::Pending,
-            reason: String::new(),
+            reason: None,
             message: String::new(),
             conditions: rollout.iter().map(|_| Condition::RollingOut).collect(),
             restart_count: 0,
@@ -324,9 +309,9 @@ impl Tx<'_> {
             anonymous_volumes,
             volume_origin,
             restarted_digest,
-            exact_image: self.state.has(Feature::StoredImages),
+            exact_image: true,
             membership: before.map(|before| before.inherited_membership(request)).unwrap_or_default(),
-            verdict: self.state.has(Feature::Verdicts).then_some(Verdict::open(0)),
+            verdict: Verdict::open(0),
             untested,
             skipped,
             host_suffixes: before.map(|before| before.host_suffixes.clone()).unwrap_or_default(),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_types::{Feature, InstanceState, Kind, NodeId, NodeStatus, VolumeId};
+use ring_types::{InstanceState, Kind, NodeId, NodeStatus, VolumeId};
 
 use super::{EventSubject, Tx};
 use crate::commands::refusal::{full_name, name_of, reason};
@@ -51,16 +51,7 @@ impl Tx<'_> {
                 None => reason!(NoSlotWaits, deployment),
             });
         }
-        if self.state.has(Feature::VolumeLineage) {
-            return self.replace_lost_data(deployment, &waiting, request);
-        }
-        self.forget_volume_data(deployment, &waiting)?;
-        for slot in waiting {
-            self.forget_slot_data(deployment, slot);
-            self.clear_slot(deployment, slot);
-            self.note_empty_start(deployment, slot);
-        }
-        Ok(())
+        self.replace_lost_data(deployment, &waiting, request)
     }
 
     fn note_empty_start(&mut self, deployment: &Deployment, slot: u32) {
@@ -81,14 +72,14 @@ impl Tx<'_> {
         let is_unplaced = deployment.placement_failure.is_some() && !is_live(deployment);
         let mut others = self.state.slot_volumes(deployment, slot).filter_map(|volume| volume.node);
         self.is_leaving(node, deployment)
-            || (self.state.has(Feature::VolumeLineage) && others.any(|other| self.is_leaving(other, deployment)))
+            || others.any(|other| self.is_leaving(other, deployment))
             || self.state.reports_missing_data(deployment, slot)
             || self.state.outdated_volume(deployment, slot).is_some()
             || (is_unplaced && (is_single || !versions.any(|version| is_live(version))))
     }
 
     /// The node will not run the deployment again without an operator.
-    pub(crate) fn is_leaving(&self, node: NodeId, deployment: &Deployment) -> bool {
+    fn is_leaving(&self, node: NodeId, deployment: &Deployment) -> bool {
         let outage = self.state.node(node).and_then(|node| node.outage(deployment.spec.runtime));
         self.state.is_lost_or_removed(node) || self.state.is_draining(node) || outage.is_some_and(|outage| outage.lost)
     }
@@ -107,7 +98,7 @@ impl Tx<'_> {
         }
     }
 
-    pub(crate) fn check_unshared(&self, deployment: &Deployment, volume: &Volume) -> Result<(), RefusalReason> {
+    fn check_unshared(&self, deployment: &Deployment, volume: &Volume) -> Result<(), RefusalReason> {
         let runs = |d: &Deployment| self.state.instances_of(d.id).any(|i| may_run(i) && !self.state.is_lost(i));
         let others = self.state.deployments_mounting(volume).filter(|d| d.spec.name != deployment.spec.name && runs(d));
         let others: BTreeSet<_> = others.map(|d| name_of(&d.spec)).collect();

@@ -12,7 +12,7 @@ const MESSAGE_LENGTH: usize = 300;
 
 impl Tx<'_> {
     pub(super) fn record_start(&mut self, before: &Instance, after: &Instance) {
-        let Some(deployment) = self.state.deployment(after.deployment).filter(|_| self.state.protects_data()).cloned() else {
+        let Some(deployment) = self.state.deployment(after.deployment).cloned() else {
             return;
         };
         match after.exit.as_deref().map(|exit| &exit.outcome) {

@@ -2,28 +2,21 @@
 
 use std::sync::Arc;
 
+use ring_types::Kind;
 use ring_types::network::HostSuffix;
-use ring_types::{Feature, Kind};
 use uuid::Uuid;
 
 use super::Tx;
-use crate::{Deployment, Instance, Node, Row, State, limits, may_run};
+use crate::{Deployment, Instance, Row, State, limits, may_run};
 
 impl State {
     pub(super) fn keeps_host_names(&self, deployment: &Deployment) -> bool {
-        deployment.spec.stable_name && deployment.spec.kind == Kind::Worker && self.has(Feature::SlotHostNames)
+        deployment.spec.stable_name && deployment.spec.kind == Kind::Worker
     }
 
     /// None if the new instance needs a name of its own.
-    pub(super) fn select_host_suffix(
-        &self,
-        deployment: &Deployment,
-        slot: u32,
-        node: &Node,
-        is_held: bool,
-    ) -> Option<HostSuffix> {
-        // An older agent gives each instance its own name.
-        if !self.keeps_host_names(deployment) || !node.info.level.has(Feature::SlotHostNames) {
+    pub(super) fn select_host_suffix(&self, deployment: &Deployment, slot: u32, is_held: bool) -> Option<HostSuffix> {
+        if !self.keeps_host_names(deployment) {
             return None;
         }
         let latest = self.named_instances(deployment, slot).max_by_key(|i| (i.deployment == deployment.id, i.created_at, i.id));

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use ring_types::{
-    Epoch, ExitOutcome, Feature, Generation, Goal, InstanceId, InstanceState, Kind, NodeId, NodeInfo, RequestId, UnknownExit,
-    VolumeId,
+    Epoch, ExitOutcome, Generation, Goal, InstanceId, InstanceState, NodeId, NodeInfo, RequestId, UnknownExit, VolumeId,
 };
 
 use super::{CommandResult, Tx};
@@ -117,10 +116,7 @@ impl Tx<'_> {
     /// Whether a run of the agent with another ledger has claimed the instance. An instance on hold never started.
     fn may_have_started(&self, instance: &Instance) -> bool {
         let since = self.state.node(instance.node).map_or(Epoch(0), |node| node.host.ledger_since);
-        let is_job = || self.state.deployment(instance.deployment).is_some_and(|found| found.spec.kind == Kind::Job);
-        instance.claim.is_some_and(|claim| claim < since)
-            && !instance.hold
-            && (self.state.has(Feature::UncertainWorkers) || is_job())
+        instance.claim.is_some_and(|claim| claim < since) && !instance.hold
     }
 
     /// Claims instances, except those that may have started. The agent asks only for instances of which it finds no process
@@ -181,7 +177,7 @@ impl Tx<'_> {
     }
 
     fn edit_remains(&mut self, edit: impl FnOnce(&mut Remains)) {
-        if let Some(meta) = self.state.meta().filter(|_| self.state.has(Feature::NodeHosts)) {
+        if let Some(meta) = self.state.meta() {
             let mut meta = ClusterMeta::clone(meta);
             edit(&mut meta.remains);
             self.put(Row::Meta(Arc::new(meta)));

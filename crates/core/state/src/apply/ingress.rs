@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ring_types::ingress::IngressSettings;
-use ring_types::{Feature, KeyId, Name, NodeId, Revision};
+use ring_types::{KeyId, Name, NodeId, NodeStatus, Revision};
 
 use super::{CommandResult, EventSubject, Tx};
 use crate::commands::refusal::reason;
@@ -56,8 +56,8 @@ impl Tx<'_> {
 
     fn set_ingress_role(&mut self, id: NodeId, enabled: bool) -> Result<(), RefusalReason> {
         let node = self.node(id)?;
-        if enabled && !node.info.level.has(Feature::Ingress) {
-            return Err(reason!(IngressAgentTooOld, node = node.name));
+        if enabled && node.status == NodeStatus::Joining {
+            return Err(reason!(IngressNodeJoining, node = node.name));
         }
         if node.ingress != enabled {
             self.put(Row::Node(Arc::new(Node { ingress: enabled, version: self.revision, ..Node::clone(&node) })));

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use ring_types::{
-    DeploymentId, Epoch, ExitOutcome, ExitStatus, Feature, Goal, InstanceId, InstanceState, Kind, NodeId, NodeStatus,
-    StartFailure, StopCause, Timestamp, UnknownExit,
+    DeploymentId, Epoch, ExitOutcome, ExitStatus, Goal, InstanceId, InstanceState, Kind, NodeId, NodeStatus, StartFailure,
+    StopCause, Timestamp, UnknownExit,
 };
 
 use super::{CommandResult, EventSubject, Tx};
@@ -18,9 +18,9 @@ const LEADER_CLOCK_MARGIN: ring_types::Span = ring_types::Span::seconds(2);
 impl State {
     /// The image digest for all instances of a deployment.
     ///
-    /// None until an instance has resolved the tag, and for images that are in no registry. Always None below cluster version 4.
+    /// None until an instance has resolved the tag, and for images that are in no registry.
     pub fn pinned_image_digest(&self, deployment: DeploymentId) -> Option<&str> {
-        self.deployment(deployment).filter(|_| self.has(Feature::PinnedImages))?.image_digest.as_deref()
+        self.deployment(deployment)?.image_digest.as_deref()
     }
 }
 
@@ -120,7 +120,7 @@ impl Tx<'_> {
 
     /// The value of [`Instance::stop_requested_at`] for a stop that is requested now.
     pub(super) fn stop_time(&self, instance: &Instance) -> Option<Timestamp> {
-        let interrupts = self.state.protects_data() && instance.uses_resources() && !self.is_worker(instance);
+        let interrupts = instance.uses_resources() && !self.is_worker(instance);
         instance.stop_requested_at.or(interrupts.then_some(self.at - LEADER_CLOCK_MARGIN))
     }
 
@@ -233,12 +233,12 @@ impl Tx<'_> {
 
     /// A new image digest for the deployment, if the report contains one.
     ///
-    /// From cluster version 4 on, the first digest stays. All hosts must be able to pull it. Only an instance that waits for the
+    /// The first digest stays. All hosts must be able to pull it. Only an instance that waits for the
     /// digest guarantees this. A running one may use an image that was built on its host.
     fn new_image_digest(&self, deployment: &Deployment, after: &Instance) -> Option<String> {
         let digest = after.image_digest.as_deref().filter(|digest| deployment.image_digest.as_deref() != Some(*digest))?;
         let waits = after.state == InstanceState::Preparing || deployment.spec.image.contains('@');
-        let counts = !self.state.has(Feature::PinnedImages) || (deployment.image_digest.is_none() && waits);
+        let counts = deployment.image_digest.is_none() && waits;
         counts.then(|| digest.to_owned())
     }
 

@@ -1,6 +1,6 @@
 //! Gives a deployment the build of the job that it has waited for, or records that it has another one.
 
-use ring_types::{DeploymentId, Feature, NodeId};
+use ring_types::{DeploymentId, NodeId};
 
 use super::{EventSubject, Tx};
 use crate::{Deployment, EventKind, EventLevel};
@@ -22,7 +22,7 @@ impl Tx<'_> {
     }
 
     pub(super) fn record_build_warnings(&mut self, id: DeploymentId) {
-        let deployment = self.state.deployment(id).filter(|_| self.state.has(Feature::JobImages));
+        let deployment = self.state.deployment(id);
         for message in deployment.map(|deployment| self.state.build_warnings(deployment)).unwrap_or_default() {
             self.event(id, EventLevel::Warning, EventKind::JobImage, EventSubject::NONE, message);
         }

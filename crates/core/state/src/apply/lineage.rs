@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{Feature, Name, REPLACED_VOLUME_MARK, Revision, TransferKind, VolumeDriver, VolumeId};
+use ring_types::{Name, REPLACED_VOLUME_MARK, Revision, TransferKind, VolumeDriver, VolumeId};
 
 use super::volumes::derive_id;
 use super::{CommandResult, Tx};
@@ -45,9 +45,6 @@ impl Tx<'_> {
     }
 
     fn lineage_after(&self, transfer: &Transfer, id: VolumeId, old: Option<&Volume>) -> Lineage {
-        if !self.state.has(Feature::VolumeLineage) {
-            return Lineage::default();
-        }
         let since = Some(self.at);
         // The adoption of a current copy only corrects the state.
         let reset_at = since.filter(|_| old.is_some_and(|old| old.used && !old.lineage.is_outdated));
@@ -79,16 +76,12 @@ impl Tx<'_> {
     /// Frees the name of a volume for `successor`. Returns the name under which its data stays.
     pub(super) fn set_aside(&mut self, old: &Volume, successor: VolumeId) -> Result<Option<Name>, RefusalReason> {
         self.delete(RowKey::Volume(old.id));
-        // Only the lineage leads to data that is stored by name. Without it, that data stays on its node, as after a deletion.
-        if old.node.is_none() || !(old.stored_by_id || self.state.has(Feature::VolumeLineage)) {
+        if old.node.is_none() {
             return Ok(None);
         }
-        let (mut suffix, mut lineage) = (successor, Lineage::default());
-        if self.state.has(Feature::VolumeLineage) {
-            let (former_name, reset_at) = (Some(old.name.clone()), Some(self.at));
-            (suffix, lineage) = (old.id, Lineage { reset_at, former_name, ..old.lineage.with_successor(Some(successor)) });
-        }
-        let text = format!("{:.80}{REPLACED_VOLUME_MARK}{:08x}", old.name, suffix.0.as_fields().0);
+        let former_name = Some(old.name.clone());
+        let lineage = Lineage { reset_at: Some(self.at), former_name, ..old.lineage.with_successor(Some(successor)) };
+        let text = format!("{:.80}{REPLACED_VOLUME_MARK}{:08x}", old.name, old.id.0.as_fields().0);
         let name = Name::new(&text).ok().filter(|name| self.state.volume_named(&old.namespace, name).is_none());
         let name = name.ok_or_else(|| RefusalReason::exists(Table::Volume, text))?;
         self.put_volume(Volume { name: name.clone(), backups: None, retention: None, lineage, ..old.clone() });
@@ -110,7 +103,7 @@ impl Tx<'_> {
     pub(super) fn keep_sources(&mut self, failed: &Transfer) {
         let sources =
             failed.volumes.iter().filter_map(|copy| Some((self.state.volume(copy.old?)?.clone(), failed.successor(copy))));
-        for (source, new) in sources.filter(|_| self.state.has(Feature::VolumeLineage)).collect::<Vec<_>>() {
+        for (source, new) in sources.collect::<Vec<_>>() {
             self.edit_lineage(&source, source.lineage.with_successor(Some(new)));
         }
     }

@@ -51,7 +51,6 @@ impl Tx<'_> {
         if !left.is_empty() {
             return Err(reason!(NamespaceNotEmpty, namespace = name, counts = left.join(",")));
         }
-        self.forget_homes_in(name);
         self.forget_timeline_of(name);
         self.delete(RowKey::Namespace(name.clone()));
         Ok(Reply::Done)

@@ -72,13 +72,12 @@ impl Tx<'_> {
     fn default_plan(&self) -> Option<AddressPlan> {
         let hosts = || self.state.nodes().filter_map(|node| node.info.network.as_deref());
         hosts().find(|host| host.tunnel.is_some())?;
-        let ranges = AddressPlan::default_ranges(self.state.cluster_version());
-        let range = ranges.into_iter().find(|range| hosts().all(|host| host.overlap(*range).is_none()))?;
+        let range = AddressPlan::DEFAULT_RANGES.into_iter().find(|range| hosts().all(|host| host.overlap(*range).is_none()))?;
         Some(AddressPlan { range, node_prefix: AddressPlan::NODE_PREFIX })
     }
 
     fn check_new_plan(&self, plan: AddressPlan) -> Result<(), RefusalReason> {
-        let [example, ..] = AddressPlan::default_ranges(self.state.cluster_version());
+        let [example, ..] = AddressPlan::DEFAULT_RANGES;
         if plan.check(example).is_err() {
             return Err(reason!(InvalidAddressPlan, range = plan.range, node_prefix = plan.node_prefix, example));
         }

@@ -19,7 +19,7 @@ impl Tx<'_> {
         let is_listed = |kind| info.runtimes.iter().any(|report| report.kind == kind);
         let has_worked = |kind| works(&node.info, kind) || node.outage(kind).is_some();
         let is_out = |&kind: &RuntimeKind| !works(info, kind) && ((is_listed(kind) && has_worked(kind)) || has_instances(kind));
-        let kinds = RuntimeKind::ALL.iter().copied().filter(|_| self.state.protects_data()).filter(is_out);
+        let kinds = RuntimeKind::ALL.iter().copied().filter(is_out);
         kinds
             .map(|runtime| node.outage(runtime).copied().unwrap_or(RuntimeOutage { runtime, since: self.at, lost: false }))
             .collect()

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ring_types::{
-    DeploymentStatus, ExitOutcome, Feature, Generation, Goal, InstanceId, InstanceState, Kind, NodeStatus, RestartOn,
-    StartFailure, StopCause, Timestamp, UnknownExit,
+    DeploymentStatus, ExitOutcome, Generation, Goal, InstanceId, InstanceState, Kind, RestartOn, StartFailure, StopCause,
+    Timestamp, UnknownExit,
 };
 
 use super::{CommandResult, EventSubject, Tx};
@@ -64,7 +64,7 @@ impl Tx<'_> {
                 })
             }
             Action::NoteRollout { deployment, ready } => self.record_rollout_progress(*deployment, *ready),
-            Action::EndRollout { deployment, phase, reason, message } => self.end_rollout(*deployment, *phase, reason, message),
+            Action::EndRollout { deployment, phase, reason, message } => self.end_rollout(*deployment, *phase, *reason, message),
             Action::StepCanary { deployment, step, message } => self.step_canary(*deployment, *step, message),
             Action::ForgetDeployment { deployment } => self.forget_deployment(*deployment),
             Action::AdvanceSchedule { deployment, time, run, missed } => self.advance_schedule(*deployment, *time, *run, missed),
@@ -81,7 +81,7 @@ impl Tx<'_> {
             && self.slot_exists(deployment, planned.slot)
             && self.state.instance(planned.id).is_none()
             && self.slot_is_free(deployment, planned)
-            && self.may_create_now(&node, deployment, planned)
+            && self.may_create_now(deployment, planned)
             && self.state.home_node(deployment, planned.slot).is_none_or(|home| home == node.id)
             && (planned.hold || self.state.is_only_writer(deployment, planned.slot, node.id))
             && !self.state.splits_group(deployment, node.id)
@@ -125,7 +125,7 @@ impl Tx<'_> {
             interruption: None,
             memory_kills: 0,
             local_image: false,
-            host_suffix: self.state.select_host_suffix(deployment, planned.slot, &node, planned.hold),
+            host_suffix: self.state.select_host_suffix(deployment, planned.slot, planned.hold),
         };
         self.put_instance(instance);
         self.start_migration(deployment);
@@ -153,28 +153,30 @@ impl Tx<'_> {
     fn record_creation(&mut self, deployment: &Deployment, restart: bool) {
         let released = (!deployment.spec.depends_on.is_empty() || deployment.spec.concurrency.is_some()) && !deployment.released;
         let Some(now) = self.state.deployment(deployment.id).filter(|_| restart || released).cloned() else { return };
-        let (at, restarts_deadline) = (self.at, released && self.state.has(Feature::DeadlineAfterDependencies));
+        let at = self.at;
         self.edit_deployment(&now, |d| {
             d.restart_count += u32::from(restart);
             d.released |= released;
-            if let Some(rollout) = d.rollout.as_mut().filter(|_| restarts_deadline) {
+            if let Some(rollout) = d.rollout.as_mut().filter(|_| released) {
                 rollout.progress_at = at;
             }
         });
     }
 
     fn accepts_instances(&self, deployment: &Deployment) -> bool {
-        let stays_finished = deployment.is_finished_job() && self.state.has(Feature::FinalJobs);
-        let has_ended = deployment.deleting || stays_finished || deployment.has_failed_rollout() || deployment.is_replaced_run();
+        let has_ended = deployment.deleting
+            || deployment.is_finished_job()
+            || deployment.has_failed_rollout()
+            || deployment.is_replaced_run();
         !has_ended && !deployment.stopped && self.state.group_allows(deployment)
     }
 
-    /// Whether the instance can be created now. On hold, it needs an agent that supports this. Otherwise no excluded version may
+    /// Whether the instance can be created now. On hold, it must belong to an update. Otherwise no excluded version may
     /// run, and the rolling update must allow another instance.
-    fn may_create_now(&self, node: &Node, deployment: &Deployment, planned: &PlannedInstance) -> bool {
+    fn may_create_now(&self, deployment: &Deployment, planned: &PlannedInstance) -> bool {
         if planned.hold {
             let replaces = deployment.is_rolling_out() && !deployment.keeps_parent();
-            return replaces && node.supports_hold() && self.may_prepare_slot(deployment, planned.slot);
+            return replaces && self.may_prepare_slot(deployment, planned.slot);
         }
         !self.state.excluded_version_runs(deployment)
             && self.canary_has_room(deployment)
@@ -210,9 +212,6 @@ impl Tx<'_> {
 
     /// Restarts and failed starts of a slot, including those of its last instance.
     fn slot_history(&self, deployment: &Deployment, planned: &PlannedInstance) -> (u32, u32) {
-        if !self.state.has(Feature::RestartsPerSlot) {
-            return (0, 0);
-        }
         let of_slot = self.state.instances_of_slot(deployment.id, planned.slot);
         let Some(last) = of_slot.max_by_key(|i| (i.attempt, i.created_at, i.id)) else { return (0, 0) };
         let start_failures = match last.exit.as_deref().map(|exit| &exit.outcome) {
@@ -284,7 +283,7 @@ impl Tx<'_> {
         }
         let capacity = node.info.capacity;
         let runtime = node.info.runtimes.iter().any(|r| r.kind == deployment.spec.runtime && r.problem.is_none());
-        node.status == NodeStatus::Ready
+        node.is_in_service()
             && (node.schedulable || deployment.spec.every_node || self.state.returns_after_transfer(deployment, slot, node))
             && runtime
             && !self.state.has_broken_network(node, &deployment.spec)
@@ -320,7 +319,7 @@ impl Tx<'_> {
         let stop_requested_at = self.stop_time(&instance);
         self.put_instance(Instance { generation, goal, stop_cause, stop_requested_at, ..Instance::clone(&instance) });
         if let Some(cause) = cause.filter(|_| instance.state == InstanceState::Running && instance.goal == Goal::Run) {
-            // Released clients know no cause for `ring stop`.
+            // `ring stop` has no cause of its own.
             let is_stopped = self.state.deployment(instance.deployment).is_some_and(|d| d.stopped);
             let message = format!("told to end: {}", if is_stopped { "stopped".to_owned() } else { cause.to_string() });
             self.event(
@@ -382,7 +381,7 @@ impl Tx<'_> {
         }
         let mut changed = Deployment::clone(current);
         changed.status = *status;
-        changed.reason.clone_from(reason);
+        changed.reason = *reason;
         changed.message.clone_from(message);
         changed.conditions.clone_from(conditions);
         changed.exit.clone_from(exit);
@@ -401,7 +400,10 @@ impl Tx<'_> {
         }
         if moved {
             let level = match status {
-                s if matches!(s.as_str(), "pending" | "creating" | "running" | "completed") => EventLevel::Info,
+                DeploymentStatus::Pending
+                | DeploymentStatus::Creating
+                | DeploymentStatus::Running
+                | DeploymentStatus::Completed => EventLevel::Info,
                 s if is_final_for_jobs(*s) => EventLevel::Error,
                 _ => EventLevel::Warning,
             };

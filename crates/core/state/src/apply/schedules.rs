@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, DeploymentStatus, EnvValue, Name, Overlap, Schedule, Specification, Timestamp};
+use ring_types::{DeploymentId, DeploymentStatus, EnvValue, Name, Overlap, Reason, Schedule, Specification, Timestamp};
 
 use super::deployments::Predecessor;
 use super::{CommandResult, EventSubject, Tx};
 use crate::commands::refusal::{name_of, reason};
 use crate::{
     ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Membership, RefusalReason,
-    RejectedNodes, RejectionReason, Reply, Run, RunSchedule, ScheduleProgress, Table, limits,
+    RejectedNodes, Reply, Run, RunSchedule, ScheduleProgress, Table, limits,
 };
 
 /// After this number of failed starts in a row, a run of an old version does not block a new version.
@@ -199,7 +199,7 @@ impl RunObstacle {
     }
 }
 
-/// The event of a skipped run stores this text, so a change needs a cluster version.
+/// The event of a skipped run stores this text, so a change needs a new format.
 impl fmt::Display for RunObstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -213,10 +213,11 @@ impl fmt::Display for RunObstacle {
 
 /// The run needs a correction. A single failed start and busy nodes do not count, because such a run still starts.
 fn cannot_start(run: &Deployment) -> bool {
-    use RejectionReason::{Constraint, RuntimeMissing};
-    let excludes = |nodes: &RejectedNodes| matches!(nodes.reason, Constraint(_) | RuntimeMissing(_));
+    use RejectionReason::{Constraint, Group, RuntimeMissing};
+    let excludes = |nodes: &RejectedNodes| matches!(nodes.reason, Constraint(_) | Group(_) | RuntimeMissing(_));
     let has_no_node = run.placement_failure.as_ref().is_some_and(|failure| failure.reasons.iter().all(excludes));
-    let is_blocked = matches!(run.reason.as_str(), "insufficient_resources" | "dependency_failed" | "dependency_missing");
+    let is_blocked =
+        matches!(run.reason, Some(Reason::InsufficientResources | Reason::DependencyFailed | Reason::DependencyMissing));
     let lacks_object = run.status == DeploymentStatus::ConfigError && run.start_failures == 0;
     has_no_node || is_blocked || lacks_object || run.start_failures >= MAX_START_FAILURES
 }

@@ -3,13 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_types::{
-    DeploymentId, ExitOutcome, Feature, Goal, InstanceState, Kind, Name, NodeId, NodeStatus, RuntimeKind, Specification,
-};
+use ring_types::{DeploymentId, ExitOutcome, Goal, InstanceState, Kind, NodeId, NodeStatus, RuntimeKind, Specification};
 
 use super::Tx;
 use super::amend::equal_apart_from_policies;
-use crate::{ApplyDeployment, Deployment, Instance, Row, RowKey, SlotHome, SlotKey, Volume, limits};
+use crate::{ApplyDeployment, Deployment, Instance, Row, RowKey, SlotHome, SlotKey, limits};
 
 /// Whether the stored homes of a deployment show where its data is.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -43,7 +41,7 @@ impl Tx<'_> {
         let has_run = after.may_have_run();
         let has_ended = before.state.is_live() && !after.state.is_live();
         let has_changed = has_run != before.may_have_run() || before.volumes != after.volumes || (has_ended && !has_run);
-        let found = self.state.deployment(after.deployment).filter(|_| has_changed && self.state.protects_data());
+        let found = self.state.deployment(after.deployment).filter(|_| has_changed);
         let Some(deployment) = found.cloned() else { return };
         // A restart can be older than this report, and continues with the same volumes.
         let is_missing = |d: &&Arc<Deployment>| after.volumes.keys().any(|path| !d.anonymous_volumes.contains(path));
@@ -67,17 +65,17 @@ impl Tx<'_> {
         before: &Deployment,
         request: &ApplyDeployment,
     ) -> (Option<DeploymentId>, Vec<String>) {
-        if !self.state.protects_data() || request.spec.kind == Kind::Job {
+        if request.spec.kind == Kind::Job {
             return (None, Vec::new());
         }
-        let is_requested = |spec: &Specification| equal_apart_from_policies(spec, &request.spec, true);
+        let is_requested = |spec: &Specification| equal_apart_from_policies(spec, &request.spec);
         let previous = before.previous.as_ref().filter(|previous| is_requested(&previous.spec));
         let skipped = before.skipped.as_ref().filter(|skipped| is_requested(&skipped.spec));
         let owner = previous.and_then(|previous| previous.volume_origin).or(skipped.map(|skipped| skipped.volume_origin));
         // Despite `keep`, the requested version returns to its own volumes if the present one has never worked, or if a skipped
         // version has given up the kept ones.
         let returns = before.untested || previous.is_some_and(|previous| previous.spec.keep_anonymous);
-        let has_own = returns && self.state.has(Feature::Verdicts) && owner.is_some_and(|owner| owner != before.volume_owner());
+        let has_own = returns && owner.is_some_and(|owner| owner != before.volume_owner());
         // The field of the old version counts too, because a rollback can return to a manifest from before the field.
         let keeps = (request.spec.keep_anonymous || before.spec.keep_anonymous) && !has_own;
         // Versions without volumes share no owner, so a volume that only the new image declares cannot block a rolling update.
@@ -102,7 +100,7 @@ impl Tx<'_> {
         let versions = self.state.deployments_named(&worker.spec.namespace, &worker.spec.name);
         // The planner is about to stop the instances of a deleted parent.
         let is_replaced = |d: &Deployment| d.deleting && worker.parent == Some(d.id);
-        let versions = versions.filter(|d| !is_replaced(d) || !self.state.has(Feature::RestartsAwaitVolumes));
+        let versions = versions.filter(|d| !is_replaced(d));
         // The instances of a cancelled update serve until this version is back.
         let counts = |i: &&Arc<Instance>| i.deployment == worker.id || i.goal == Goal::Run;
         worker.spec.runtime != RuntimeKind::Process
@@ -125,7 +123,7 @@ impl Tx<'_> {
             && self.versions_with_volumes_of(deployment).any(waits)
     }
 
-    /// Records the data of the running instances, after an upgrade or after a change of the rules for data.
+    /// Records the data of the running instances, after a change of the rules for data.
     pub(super) fn adopt_instances(&mut self, deployment: DeploymentId, homes: Homes) {
         let is_current = |i: &&Arc<Instance>| i.goal == Goal::Run && i.may_have_run();
         let mut instances: Vec<_> = self.state.instances_of(deployment).filter(is_current).cloned().collect();
@@ -134,28 +132,6 @@ impl Tx<'_> {
         for instance in instances {
             self.record_homes(deployment, &instance, homes);
         }
-    }
-
-    /// Records the data that exists when the cluster reaches [`ring_types::Feature::DataSafety`]. No instance restarts.
-    pub(super) fn adopt_existing_data(&mut self) {
-        let mut deployments: Vec<_> = self.state.deployments().filter(|d| !d.deleting && !d.has_failed_rollout()).collect();
-        // During an update the old version has the data, so it comes last.
-        deployments.sort_by_key(|d| (!d.is_rolling_out(), d.created_at));
-        for id in deployments.into_iter().map(|d| d.id).collect::<Vec<_>>() {
-            self.adopt_instances(id, Homes::Outdated);
-        }
-        let used: Vec<_> = self.state.volumes().filter(|volume| self.may_have_data(volume)).cloned().collect();
-        for volume in used {
-            self.put_volume(Volume { used: true, ..Volume::clone(&volume) });
-        }
-    }
-
-    /// Older versions do not record the use of a volume. A placement counts as one, unless its instance has not started.
-    fn may_have_data(&self, volume: &Volume) -> bool {
-        let instances = || self.state.deployments_mounting(volume).flat_map(|d| self.state.instances_of(d.id));
-        let was_placed = volume.stored_by_id || volume.updated_at > volume.created_at;
-        let is_first_start = || instances().any(|i| i.created_at == volume.updated_at);
-        volume.node.is_some() && (instances().any(|i| i.may_have_run()) || (was_placed && !is_first_start()))
     }
 
     fn record_homes(&mut self, deployment: DeploymentId, instance: &Instance, homes: Homes) {
@@ -213,7 +189,7 @@ impl Tx<'_> {
             return instance.slot;
         }
         // Fewer replicas also leave an instance above them. Its data must neither replace that of another slot, nor belong to two.
-        let trusts_homes = homes == Homes::Current && self.state.has(Feature::SlotsKeepData);
+        let trusts_homes = homes == Homes::Current;
         let has_data = |slot: u32| trusts_homes && self.state.home_node(deployment, slot).is_some();
         if has_data(instance.slot) {
             return instance.slot;
@@ -259,13 +235,6 @@ impl Tx<'_> {
             let mut left = self.homes_of_deleted_workers(|_| true);
             left.sort_by_key(|home| std::cmp::Reverse(home.updated_at));
             self.delete_homes(left.into_iter().skip(limits::HOMES_OF_DELETED_WORKERS));
-        }
-    }
-
-    /// Host folders also outlive their namespace. Below cluster version 6, an older control node deletes their homes.
-    pub(super) fn forget_homes_in(&mut self, namespace: &Name) {
-        if !self.state.has(Feature::VolumeLineage) {
-            self.delete_homes(self.homes_of_deleted_workers(|home| home.namespace == *namespace));
         }
     }
 

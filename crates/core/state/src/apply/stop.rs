@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, Feature, Goal, Kind, StopCause, VolumeId};
+use ring_types::{DeploymentId, Goal, Kind, StopCause, VolumeId};
 
 use super::empty_start::EmptyStart;
 use super::{CommandResult, EventSubject, Tx};
@@ -55,7 +55,7 @@ impl Tx<'_> {
 
     /// Starts the stopped old version of an update that still waits, for example after a failed migration.
     fn resume_parent(&mut self, update: &Deployment) -> bool {
-        let waits = self.state.instances_of(update.id).next().is_none() && self.state.has(Feature::WatchedReleases);
+        let waits = self.state.instances_of(update.id).next().is_none();
         self.state.parent_of(update).filter(|_| waits).map(|parent| parent.id).is_some_and(|parent| self.resume(parent))
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, ExitOutcome, Feature, Goal, Kind, Name, NodeId, Span, StartFailure, TimelineKind, Timestamp};
+use ring_types::{DeploymentId, ExitOutcome, Goal, Kind, Name, NodeId, Span, StartFailure, TimelineKind, Timestamp};
 
 use super::Tx;
 use crate::observation::timeline::shorten;
@@ -44,7 +44,7 @@ impl Tx<'_> {
     pub(super) fn record_at(&mut self, happening: Happening, at: Timestamp) {
         let Happening { subject, kind, level, message, node, repeats_from } = happening;
         let is_orphan = subject.namespace.as_ref().is_some_and(|name| self.state.namespace(name).is_none());
-        if !self.state.has(Feature::Problems) || is_orphan {
+        if is_orphan {
             return;
         }
         let (message, version) = (shorten(message), self.revision);

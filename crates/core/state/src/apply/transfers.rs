@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ring_types::TransferPhase::{Copying, Failed, Final, Queued, Stopping, Succeeded};
-use ring_types::{Feature, Kind, Name, NodeId, TransferId, TransferKind, TransferPhase, VolumeDriver};
+use ring_types::{Kind, Name, NodeId, TransferId, TransferKind, TransferPhase, VolumeDriver};
 
 use super::volumes::derive_id;
 use super::{CommandResult, EventSubject, Tx};
@@ -95,7 +95,7 @@ impl State {
     fn backup_in_the_way(&self, work: &TransferWork, namespace: &Name, name: &Name) -> Option<&Arc<Transfer>> {
         let replaces = matches!(work, TransferWork::Restore { .. } | TransferWork::Adopt { .. });
         let open = self.open_transfer(namespace, name).filter(|open| open.kind() == TransferKind::Backup);
-        open.filter(|_| replaces && self.has(Feature::VolumeLineage))
+        open.filter(|_| replaces)
     }
 
     /// Nodes, volumes and mounts can change during a long copy, so each phase checks them again.
@@ -104,9 +104,6 @@ impl State {
             let node = self.last_node_name(id).map_or_else(|| id.to_string(), ToString::to_string);
             if self.is_lost_or_removed(id) {
                 return Err(reason!(TransferNodeLost, node));
-            }
-            if self.node(id).is_some_and(|node| !node.info.level.has(Feature::Transfers)) {
-                return Err(reason!(TransferAgentTooOld, node));
             }
         }
         for copy in transfer.volumes.iter().filter(|_| transfer.source().is_some()) {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{Condition, DeploymentId, Feature, Specification};
+use ring_types::{Condition, DeploymentId, Specification};
 
 use super::Tx;
 use crate::{Deployment, Phase, Row, Verdict};
@@ -13,7 +13,7 @@ impl Tx<'_> {
         let Some(current) = self.state.deployment(id).cloned() else { return false };
         // The same plan has tried to complete the update, and the state machine has skipped that action.
         let is_early = verdict.phase == Phase::Done && current.is_rolling_out();
-        let is_accepted = verdict.round == current.verdict_round() && !is_early && current.verdict != Some(verdict);
+        let is_accepted = verdict.round == current.verdict.round && !is_early && current.verdict != verdict;
         if is_accepted {
             self.put_verdict(&current, verdict);
             if verdict.phase == Phase::Done {
@@ -26,24 +26,19 @@ impl Tx<'_> {
     /// Keeps `updated_at`, because deadlines count from it. Two updates that wait for each other would move them forever.
     fn put_verdict(&mut self, current: &Deployment, verdict: Verdict) {
         let untested = current.untested && (verdict.proven == 0 || current.is_rolling_out());
-        self.put(Row::Deployment(Arc::new(Deployment {
-            verdict: Some(verdict),
-            untested,
-            version: self.revision,
-            ..current.clone()
-        })));
+        self.put(Row::Deployment(Arc::new(Deployment { verdict, untested, version: self.revision, ..current.clone() })));
     }
 
     fn begin_round(&mut self, id: DeploymentId) {
         if let Some(current) = self.state.deployment(id).cloned() {
-            self.put_verdict(&current, Verdict::open(current.verdict_round().wrapping_add(1)));
+            self.put_verdict(&current, Verdict::open(current.verdict.round.wrapping_add(1)));
         }
     }
 
     /// Withdraws the verdicts of a deployment that a request has changed in place, and of those that wait for it. This happens in
     /// the log entry of the request, so that no client reads the earlier result.
     pub(super) fn reopen_verdict(&mut self, id: DeploymentId) {
-        let Some(deployment) = self.state.deployment(id).filter(|_| self.state.has(Feature::Verdicts)).cloned() else { return };
+        let Some(deployment) = self.state.deployment(id).cloned() else { return };
         self.begin_round(id);
         self.reset_dependents(&deployment.spec);
     }
@@ -55,13 +50,13 @@ impl Tx<'_> {
         while let Some((namespace, name)) = names.pop() {
             let dependents: Vec<_> = self.state.dependents_of(&namespace, &name).collect();
             for dependent in dependents.iter().filter_map(|id| self.state.deployment(*id)).cloned().collect::<Vec<_>>() {
-                let explains = dependent.conditions.contains(&Condition::Waiting) && !dependent.reason.is_empty();
+                let explains = dependent.conditions.contains(&Condition::Waiting) && dependent.reason.is_some();
                 let reopens = self.has_outdated_verdict(&dependent);
                 if dependent.deleting || !(explains || reopens) {
                     continue;
                 }
                 if explains {
-                    self.edit_deployment(&dependent, |d| (d.reason, d.message) = (String::new(), String::new()));
+                    self.edit_deployment(&dependent, |d| (d.reason, d.message) = (None, String::new()));
                 }
                 if reopens {
                     self.begin_round(dependent.id);
@@ -73,8 +68,8 @@ impl Tx<'_> {
 
     /// Each dependent is reset once in a log entry, however many of its dependencies the entry changes.
     fn has_outdated_verdict(&self, dependent: &Deployment) -> bool {
-        let is_reset = dependent.version == self.revision && dependent.verdict == Some(Verdict::open(dependent.verdict_round()));
+        let is_reset = dependent.version == self.revision && dependent.verdict == Verdict::open(dependent.verdict.round);
         let waits = !dependent.released && !dependent.is_finished_job() && !dependent.has_failed_rollout();
-        self.state.has(Feature::Verdicts) && waits && !is_reset
+        waits && !is_reset
     }
 }

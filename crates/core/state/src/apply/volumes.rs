@@ -2,20 +2,11 @@
 
 use std::sync::Arc;
 
-use ring_types::{Feature, InstanceId, Name, NodeId, VolumeDriver, VolumeId};
+use ring_types::{InstanceId, Name, NodeId, VolumeDriver, VolumeId};
 
 use super::{CommandResult, Tx};
 use crate::commands::refusal::{full_name, reason};
-use crate::{
-    ApplyDeployment, CreateVolume, Deployment, Instance, Lineage, Node, RefusalReason, Reply, Row, RowKey, Table, Volume,
-};
-
-impl Node {
-    /// The agent can store volumes under their ids. Older agents use namespace and name.
-    pub fn stores_volumes_by_id(&self) -> bool {
-        self.info.level.has(Feature::VolumesById)
-    }
-}
+use crate::{ApplyDeployment, CreateVolume, Deployment, Instance, Lineage, RefusalReason, Reply, Row, RowKey, Table, Volume};
 
 impl Tx<'_> {
     pub(super) fn create_volume(&mut self, request: &CreateVolume) -> CommandResult {
@@ -39,9 +30,9 @@ impl Tx<'_> {
         let CreateVolume { id, namespace, name, driver, source, labels, node } = request;
         let (created_at, updated_at, version) = (self.at, self.at, self.revision);
         // If the request names a node, the data already exists there under namespace and name.
-        let stored_by_id = self.state.has(Feature::VolumesById) && node.is_none();
+        let stored_by_id = node.is_none();
         let mut lineage = Lineage::default();
-        if self.state.has(Feature::VolumeLineage) && driver == VolumeDriver::Local {
+        if driver == VolumeDriver::Local {
             // A deleted volume can continue with its id, and with other data than its last backup has.
             lineage = Lineage { began_empty: node.is_none(), ..Lineage::begin(self.fresh_volume_id(id), self.at) };
         }
@@ -104,13 +95,11 @@ impl Tx<'_> {
             && self.state.outdated_volume(deployment, slot).is_none()
     }
 
-    /// Binds the local volumes of an instance to its node. Their location on the node stays the same after an upgrade of the
-    /// agent.
+    /// Binds the local volumes of an instance to its node.
     pub(super) fn bind_volumes(&mut self, node: NodeId, deployment: &Deployment, slot: u32) {
-        let by_id = self.state.node(node).is_some_and(|node| node.stores_volumes_by_id());
         let unbound = self.state.slot_volumes(deployment, slot).filter(|volume| volume.node.is_none());
         for volume in unbound.cloned().collect::<Vec<_>>() {
-            self.put_volume(Volume { node: Some(node), stored_by_id: volume.stored_by_id && by_id, ..Volume::clone(&volume) });
+            self.put_volume(Volume { node: Some(node), ..Volume::clone(&volume) });
         }
     }
 

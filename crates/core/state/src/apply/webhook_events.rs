@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{DeploymentStatus, HookKind, InstanceId, MemberId, NodeId, NodeStatus, Span, SubjectKind, TimelineKind};
+use ring_types::{DeploymentStatus, HookKind, InstanceId, MemberId, NodeId, NodeStatus, Reason, Span, SubjectKind, TimelineKind};
 
 use super::Tx;
 use super::timeline::Happening;
@@ -45,7 +45,7 @@ impl Tx<'_> {
         let new_event = |kind| WebhookEvent {
             before: before.map(|status| status.to_string()),
             after: Some(after.status.to_string()),
-            reason: after.reason.clone(),
+            reason: Reason::word(after.reason).to_owned(),
             message: after.message.clone(),
             ..WebhookEvent::new(kind, object(after))
         };
@@ -88,7 +88,7 @@ impl Tx<'_> {
         self.emit(WebhookEvent {
             before: before.map(str::to_owned),
             after: Some(after.to_owned()),
-            reason: if after == "failed" { child.reason.clone() } else { String::new() },
+            reason: if after == "failed" { Reason::word(child.reason).to_owned() } else { String::new() },
             message: message.to_owned(),
             ..WebhookEvent::new(HookKind::RollingUpdate, object(child))
         });

@@ -1,6 +1,6 @@
 //! Instances that an agent stops when its host loses contact, and the time at which they have certainly stopped.
 
-use ring_types::{Feature, InstanceState, NodeStatus, Span, Timestamp};
+use ring_types::{InstanceState, NodeStatus, Span, Timestamp};
 
 use crate::{Instance, Node, State};
 
@@ -26,7 +26,7 @@ impl State {
     /// The time that agents may add between two heartbeats. The leader adds it to their leases.
     pub fn heartbeat_pause(&self) -> Span {
         let seconds = (self.node_count().saturating_sub(1) / NODES_PER_PAUSE_SECOND).min(MAX_PAUSE_SECONDS);
-        if self.has(Feature::HeartbeatPause) { Span::seconds(seconds as u64) } else { Span::ZERO }
+        Span::seconds(seconds as u64)
     }
 
     /// When the agent of a lost node has certainly stopped an instance because of its `stop_on_disconnect`.

@@ -1,6 +1,6 @@
 //! Incarnations of a cluster. A new one starts after a restore from a snapshot, or after a recovery from permanent quorum loss.
 
-use ring_types::{ClusterIncarnation, Feature, MemberId, Name, NodeId};
+use ring_types::{ClusterIncarnation, MemberId, Name, NodeId};
 
 use crate::{Deployment, MemberState, State};
 
@@ -21,16 +21,10 @@ pub struct NewIncarnation {
     pub address: String,
     /// Address of its REST API.
     pub api_address: String,
-    /// No host of the former cluster runs. Its nodes are lost at once, and backups continue. Requires cluster version 6.
+    /// No host of the former cluster runs. Its nodes are lost at once, and backups continue.
     pub hosts_lost: bool,
-    /// The former cluster runs on, and this one is a [`Drill`]. Requires cluster version 6.
+    /// The former cluster runs on, and this one is a [`Drill`].
     pub drill: bool,
-}
-
-impl NewIncarnation {
-    pub(crate) fn feature(&self) -> Option<Feature> {
-        (self.hosts_lost || self.drill).then_some(Feature::RestoreModes)
-    }
 }
 
 /// A cluster that runs beside the one whose snapshot it has. It starts no instance, run, delivery or order by itself.

@@ -14,7 +14,7 @@ pub struct NodeChange {
     pub status: NodeStatus,
     /// Loss suppression: the node would be lost, but too many nodes are unreachable at the same time.
     pub held: bool,
-    /// Time of the last heartbeat of an unreachable node. Requires cluster version 2.
+    /// Time of the last heartbeat of an unreachable node.
     pub silent_since: Option<Timestamp>,
 }
 
@@ -30,9 +30,9 @@ pub struct NodeUpdate {
     pub drain: Option<Span>,
     /// Declares an unreachable node lost. Its instances count as lost immediately.
     pub lost: bool,
-    /// The drain ends when the agent starts again. Requires cluster version 2.
+    /// The drain ends when the agent starts again.
     pub until_return: bool,
-    /// The drain is for a shutdown of the host. Requires cluster version 6.
+    /// The drain is for a shutdown of the host.
     pub shutdown: bool,
 }
 

@@ -34,7 +34,7 @@ impl Node {
 impl State {
     /// The node of the instance is ready and its runtime answers, so its state is current and ring can stop it.
     pub fn is_reachable(&self, instance: &Instance) -> bool {
-        self.node(instance.node).is_some_and(|node| node.status == NodeStatus::Ready && self.outage_of(node, instance).is_none())
+        self.node(instance.node).is_some_and(|node| node.is_in_service() && self.outage_of(node, instance).is_none())
     }
 
     /// ring no longer waits for reports about the instance, because its node or its runtime is lost.

@@ -1,6 +1,6 @@
 //! Actions: the decisions that controllers of the leader propose.
 
-use ring_types::{Condition, DeploymentId, DeploymentStatus, ExitStatus, Goal, InstanceId, NodeId, StopCause, Timestamp};
+use ring_types::{Condition, DeploymentId, DeploymentStatus, ExitStatus, Goal, InstanceId, NodeId, Reason, StopCause, Timestamp};
 
 use crate::{CanaryStep, PlacementNote, RolloutPhase, Verdict};
 
@@ -22,12 +22,12 @@ pub enum Action {
         node: NodeId,
         /// The instance follows a crash, so it counts as a restart.
         restart: bool,
-        /// The agent prepares the instance and waits for [`Self::ReleaseInstance`]. Requires cluster version 4.
+        /// The agent prepares the instance and waits for [`Self::ReleaseInstance`].
         hold: bool,
     },
-    /// Lets an instance on hold start. Requires cluster version 4.
+    /// Lets an instance on hold start.
     ReleaseInstance { instance: InstanceId },
-    /// Resets the restart count of a slot that was healthy for its healthy window. Requires cluster version 4.
+    /// Resets the restart count of a slot that was healthy for its healthy window.
     ForgiveInstance {
         /// The instance in this slot.
         instance: InstanceId,
@@ -50,14 +50,13 @@ pub enum Action {
         deployment: DeploymentId,
         status: DeploymentStatus,
         /// One word for the cause.
-        reason: String,
+        reason: Option<Reason>,
         /// Explanation for users.
         message: String,
         /// Conditions, sorted.
         conditions: Vec<Condition>,
         /// Exit status of a job.
         exit: Option<ExitStatus>,
-        /// Requires cluster version 6.
         verdict: Option<Verdict>,
     },
     /// Records why instances have no node, or that all have one.
@@ -78,11 +77,11 @@ pub enum Action {
         /// Whether the update completed or failed.
         phase: RolloutPhase,
         /// One word for the cause of a failure.
-        reason: String,
+        reason: Option<Reason>,
         /// Explanation for users.
         message: String,
     },
-    /// Records a step of a canary. The action is skipped after its decision. Requires cluster version 5.
+    /// Records a step of a canary. The action is skipped after its decision.
     StepCanary {
         /// The new version.
         deployment: DeploymentId,
@@ -92,7 +91,7 @@ pub enum Action {
     },
     /// Deletes a deployment that is marked for deletion and has no instances.
     ForgetDeployment { deployment: DeploymentId },
-    /// Records that a scheduled job has handled all times up to `time`. Requires cluster version 4.
+    /// Records that a scheduled job has handled all times up to `time`.
     ///
     /// The action is skipped if this time was handled already, or if the schedule is suspended.
     AdvanceSchedule {
@@ -105,12 +104,12 @@ pub enum Action {
         /// Text of an event about missed runs. Empty if there are none.
         missed: String,
     },
-    /// Marks a finished run of a schedule for deletion. Requires cluster version 4.
+    /// Marks a finished run of a schedule for deletion.
     ExpireRun {
         /// The run.
         deployment: DeploymentId,
     },
-    /// Marks a job for deletion, if its retention has ended and nothing needs it. Requires cluster version 5.
+    /// Marks a job for deletion, if its retention has ended and nothing needs it.
     ExpireJob { deployment: DeploymentId },
     /// Changes the number of instances of a deployment with autoscaling.
     ///

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use ring_types::network::AddressPlan;
 use ring_types::{
-    ClusterId, ConfigId, DataFormat, DeploymentId, Epoch, InstanceId, JoinTokenId, KeyId, MemberId, Name, NodeId, NodeInfo,
-    RequestId, SecretId, SecurityLevel, Span, Specification, Timestamp, TokenId, UserId, VolumeId,
+    ClusterId, ConfigId, DeploymentId, Epoch, InstanceId, JoinTokenId, KeyId, MemberId, Name, NodeId, NodeInfo, RequestId,
+    SecretId, SecurityLevel, Span, Specification, Timestamp, TokenId, UserId, VolumeId,
 };
 
 use crate::{
@@ -45,34 +45,34 @@ pub enum Command {
         /// Longest time of a rolling update between two ready instances. Default: [`crate::limits::ROLLOUT_DEADLINE`].
         rollout_deadline: Option<Span>,
     },
-    /// Changes a release. Requires cluster version 5.
+    /// Changes a release.
     Release(Box<ReleaseCommand>),
     /// Replaces all instances with the same specification: one at a time if possible, otherwise all together.
     RestartDeployment(ReplaceDeployment),
     /// Returns to the previous specification. Cancels a running update, or creates a new record from the previous one.
     RollbackDeployment(ReplaceDeployment),
-    /// Replaces a failed parallel job by one that omits the completed indexes. Requires cluster version 4.
+    /// Replaces a failed parallel job by one that omits the completed indexes.
     RerunFailed(ReplaceDeployment),
-    /// Starts a manual run of a scheduled job. Requires cluster version 4.
+    /// Starts a manual run of a scheduled job.
     RunSchedule(RunSchedule),
-    /// Changes the replicas of a worker. Requires cluster version 4.
+    /// Changes the replicas of a worker.
     ScaleDeployment {
         /// The current version of the worker.
         id: DeploymentId,
         /// The number of instances. The proposer checks it against the specification.
         replicas: u32,
     },
-    /// Promotes a canary. The reply is `Scaled` for the canary, or `Unchanged` if it was promoted before. Requires cluster version 5.
+    /// Promotes a canary. The reply is `Scaled` for the canary, or `Unchanged` if it was promoted before.
     PromoteDeployment {
         /// The canary or its parent.
         id: DeploymentId,
     },
-    /// Stops a worker until it is started again, or cancels a job. Requires cluster version 5.
+    /// Stops a worker until it is started again, or cancels a job.
     StopDeployment {
         /// The current version.
         id: DeploymentId,
     },
-    /// Starts a stopped worker, or slots that wait for their data. Requires cluster version 5.
+    /// Starts a stopped worker, or slots that wait for their data.
     StartDeployment {
         /// The current version.
         id: DeploymentId,
@@ -85,28 +85,28 @@ pub enum Command {
         /// The volumes that their nodes have found.
         intact: Vec<VolumeId>,
     },
-    /// Suspends or resumes a scheduled job. Requires cluster version 4.
+    /// Suspends or resumes a scheduled job.
     SuspendSchedule {
         /// The scheduled job.
         id: DeploymentId,
         /// False resumes the schedule.
         suspended: bool,
     },
-    /// Enables or disables the cluster network. Requires cluster version 4.
+    /// Enables or disables the cluster network.
     ConfigureNetwork {
         /// New instances can receive addresses.
         enabled: bool,
         /// New addresses for the network. None keeps the current ones.
         plan: Option<AddressPlan>,
     },
-    /// Decides whether new instances of a namespace join the cluster network. Requires cluster version 4.
+    /// Decides whether new instances of a namespace join the cluster network.
     SetNamespaceNetwork {
         /// The namespace.
         name: Name,
         /// True also enables the network of the cluster.
         enabled: bool,
     },
-    /// Changes the ingress. Requires cluster version 4.
+    /// Changes the ingress.
     Ingress(IngressCommand),
     /// Marks deployments for deletion.
     DeleteDeployments {
@@ -127,14 +127,14 @@ pub enum Command {
         /// Name of the namespace.
         name: Name,
     },
-    /// Sets the security level of a namespace. Requires cluster version 4.
+    /// Sets the security level of a namespace.
     SetNamespaceSecurity {
         /// Name of the namespace.
         name: Name,
         /// The security level. None stands for the default of the configuration.
         security: Option<SecurityLevel>,
     },
-    /// Sets the time after which the finished jobs of a namespace are deleted. Requires cluster version 5.
+    /// Sets the time after which the finished jobs of a namespace are deleted.
     SetJobRetention {
         /// Name of the namespace.
         name: Name,
@@ -167,7 +167,7 @@ pub enum Command {
         name: Name,
         /// Contents by key.
         data: BTreeMap<String, String>,
-        /// Contents that are not UTF-8, by key. Requires cluster version 4.
+        /// Contents that are not UTF-8, by key.
         binary: BTreeMap<String, Vec<u8>>,
         labels: BTreeMap<String, String>,
         /// Rejects the command if the config exists.
@@ -186,7 +186,7 @@ pub enum Command {
         /// Deletes the record even if a deployment mounts the volume.
         force: bool,
     },
-    /// Changes an object of a plain kind. Requires cluster version 5.
+    /// Changes an object of a plain kind.
     Plain(PlainCommand),
     CreateUser {
         id: UserId,
@@ -252,7 +252,7 @@ pub enum Command {
         /// Resources, runtimes and labels of the node.
         info: NodeInfo,
     },
-    /// Registers or replaces the host of a node. Requires cluster version 5.
+    /// Registers or replaces the host of a node.
     Host(HostCommand),
     Transfer(Box<TransferCommand>),
     Backup(Box<BackupCommand>),
@@ -263,16 +263,12 @@ pub enum Command {
         /// The changed nodes.
         changes: Vec<NodeChange>,
     },
-    /// Records that the grace period of a runtime outage is over. Requires cluster version 5.
+    /// Records that the grace period of a runtime outage is over.
     LoseRuntime(LostRuntime),
     /// Changes a node at the request of an operator.
     UpdateNode(NodeUpdate),
     /// Migrates worker instances to other nodes, for an even spread.
     Rebalance(Rebalance),
-    /// Raises the cluster version. All control nodes support the formats of this version. It never decreases.
-    RaiseLevel {
-        level: DataFormat,
-    },
     /// Removes a node permanently. Its instances count as lost.
     RemoveNode {
         node: NodeId,
@@ -288,8 +284,7 @@ pub enum Command {
     /// A node reports the observed state of its instances.
     Report {
         node: NodeId,
-        /// Epoch of the node when it created the reports. Only the current epoch is accepted. None accepts any epoch. Requires
-        /// cluster version 3.
+        /// Epoch of the node when it created the reports. Only the current epoch is accepted. None accepts any epoch.
         epoch: Option<Epoch>,
         /// Reports in the order of the observations.
         reports: Vec<InstanceReport>,
@@ -320,7 +315,7 @@ pub enum Command {
     BeginGeneration(NewIncarnation),
     /// Changes webhooks and their deliveries.
     Hook(HookCommand),
-    /// Changes problems or silences. Requires cluster version 6.
+    /// Changes problems or silences.
     Problems(crate::ProblemCommand),
     /// Applies the decisions of a controller.
     Plan {
@@ -388,8 +383,6 @@ pub struct Bootstrap {
     pub admin: UserId,
     /// Password hash, argon2id as PHC string.
     pub admin_password_hash: String,
-    /// The initial cluster version, which is the version that the creating release supports.
-    pub level: DataFormat,
 }
 
 /// One config of a manifest.
@@ -401,7 +394,7 @@ pub struct ApplyConfig {
     pub name: Name,
     /// Contents by key.
     pub data: BTreeMap<String, String>,
-    /// Contents that are not UTF-8, by key. Requires cluster version 4.
+    /// Contents that are not UTF-8, by key.
     pub binary: BTreeMap<String, Vec<u8>>,
     pub labels: BTreeMap<String, String>,
 }
@@ -416,13 +409,13 @@ pub struct ApplyDeployment {
     pub registry_password: Option<RegistryPassword>,
     /// Ids for the local volumes that the deployment mounts and that do not exist yet, by name.
     pub volumes: BTreeMap<String, VolumeId>,
-    /// A finished job runs again, also if it is unchanged. Requires cluster version 6.
+    /// A finished job runs again, also if it is unchanged.
     pub rerun: bool,
-    /// A new record replaces an unchanged one in any state, and resolves its tag again. Requires cluster version 6.
+    /// A new record replaces an unchanged one in any state, and resolves its tag again.
     pub repeat: bool,
-    /// The author may delete backups, so a shorter retention applies at once. Requires cluster version 6.
+    /// The author may delete backups, so a shorter retention applies at once.
     pub confirms_retention: bool,
-    /// The version whose image, files and values of secrets a one-off job gets. Requires cluster version 6.
+    /// The version whose image, files and values of secrets a one-off job gets.
     pub source: Option<DeploymentId>,
 }
 

@@ -3,26 +3,20 @@
 use std::fmt::Display;
 use std::slice::from_ref;
 
-use ring_types::{DeploymentId, Feature, MemberId, Name, NodeId, SecretId, Span, TokenId, UserId, VolumeId, WebhookId};
+use ring_types::{DeploymentId, MemberId, Name, NodeId, SecretId, TokenId, UserId, VolumeId, WebhookId};
 
 use self::Access::{Revoked, Unchanged};
 use self::AuditedObjects::{self as Objects, Deployments, Global, Named, Namespace};
 use self::Rejection::{Anytime, BeforeChange};
-use crate::cluster::version;
 use crate::observation::webhook::origin;
 use crate::{
     ApplyConfig, ApplyDeployment, ApplySecret, BackupCommand, Command, HookCommand, HostCommand, ImageCommand, IngressCommand,
     MigrationRequest, PlainCommand, PlainId, PlainObject, ProblemCommand, ReleaseCommand, RunSchedule, TransferCommand,
-    TransferWork, TrustCommand,
+    TrustCommand,
 };
-
-/// All releases can apply the command.
-const ANY: Option<Feature> = None;
 
 /// The properties of a command that its application does not show.
 pub(crate) struct Properties<'c> {
-    /// Control nodes without this feature cannot read the command.
-    pub(crate) feature: Option<Feature>,
     pub(crate) access: Access,
     pub(crate) rejection: Rejection,
     pub(crate) objects: AuditedObjects<'c>,
@@ -82,62 +76,60 @@ impl Command {
 
     /// The properties of the command, or of the inner one if it is audited.
     pub(crate) fn properties(&self) -> Properties<'_> {
-        let in_place = |feature, id| (Some(feature), Unchanged, Anytime, Deployments(from_ref(id)));
-        let (feature, access, rejection, objects) = match self {
+        let in_place = |id| (Unchanged, Anytime, Deployments(from_ref(id)));
+        let (access, rejection, objects) = match self {
             Self::Audited(audited) => return audited.command.properties(),
-            Self::Bootstrap(_) | Self::RaiseLevel { .. } | Self::RecordAudit { .. } => (ANY, Unchanged, Anytime, Objects::None),
+            Self::Bootstrap(_) | Self::RecordAudit { .. } => (Unchanged, Anytime, Objects::None),
             Self::Apply { namespaces, configs, secrets, deployments, .. } => {
-                return of_manifest(namespaces, configs, secrets, deployments);
+                (Unchanged, Anytime, Objects::Manifest(namespaces, configs, secrets, deployments))
             }
             Self::Release(command) => return command.properties(),
-            Self::RestartDeployment(r) | Self::RollbackDeployment(r) => (ANY, Unchanged, Anytime, Deployments(from_ref(&r.id))),
-            Self::ScaleDeployment { id, .. } => in_place(Feature::Scale, id),
-            Self::PromoteDeployment { id } => in_place(Feature::Canaries, id),
-            Self::StartDeployment { id, missing, intact, .. } => in_place(version::of_start(missing, intact), id),
-            Self::StopDeployment { id } => in_place(Feature::StopAndStart, id),
-            Self::LoseRuntime(_) => (Some(Feature::RuntimeOutages), Unchanged, BeforeChange, Objects::None),
-            Self::RerunFailed(request) => (Some(Feature::ParallelJobs), Unchanged, Anytime, Deployments(from_ref(&request.id))),
-            Self::RunSchedule(RunSchedule { id, .. }) | Self::SuspendSchedule { id, .. } => in_place(Feature::Schedules, id),
-            Self::DeleteDeployments { ids } => (ANY, Unchanged, Anytime, Deployments(ids)),
-            Self::Prune { namespace, .. } => (ANY, Unchanged, Anytime, Namespace(namespace)),
-            Self::CreateNamespace { name } | Self::DeleteNamespace { name } => (ANY, Unchanged, Anytime, Namespace(name)),
-            Self::SetNamespaceSecurity { name, .. } => (Some(Feature::NamespaceSecurity), Unchanged, Anytime, Namespace(name)),
-            Self::SetJobRetention { name, .. } => (Some(Feature::JobRetention), Unchanged, Anytime, Namespace(name)),
-            Self::SetNamespaceNetwork { name, .. } => (Some(Feature::Network), Unchanged, Anytime, Namespace(name)),
-            Self::ConfigureNetwork { .. } => (Some(Feature::Network), Unchanged, Anytime, Objects::None),
-            Self::PutSecret { id, namespace, name, .. } => (ANY, Unchanged, BeforeChange, Named("secret", namespace, name, id)),
-            Self::DeleteSecret { id, .. } => (ANY, Unchanged, Anytime, Objects::Secret(*id)),
-            Self::PutConfig { id, namespace, name, binary, .. } => {
-                (version::of_config(binary), Unchanged, BeforeChange, Named("config", namespace, name, id))
-            }
-            Self::DeleteConfig { id, .. } => (ANY, Unchanged, Anytime, Objects::PlainById(PlainId::Config(*id))),
-            Self::CreateVolume(new) => (ANY, Unchanged, Anytime, Named("volume", &new.namespace, &new.name, &new.id)),
-            Self::DeleteVolume { id, .. } => (ANY, Unchanged, Anytime, Objects::Volume(*id)),
-            Self::CreateUser { id, username, .. } => (ANY, Unchanged, Anytime, Global("user", username.as_str(), id)),
-            Self::UpdateUser(update) => (version::of_user_update(update), Revoked, Anytime, Objects::User(update.id)),
-            Self::DeleteUser { id } => (ANY, Revoked, Anytime, Objects::User(*id)),
-            Self::CreateToken(new) => (ANY, Unchanged, Anytime, Global("token", &new.name, &new.id)),
-            Self::RevokeTokens { ids } => (ANY, Revoked, Anytime, Objects::Tokens(ids)),
-            Self::RotateToken(rotation) => (ANY, Revoked, Anytime, Objects::Tokens(from_ref(&rotation.id))),
-            Self::CreateJoinToken(new) => (version::of_join_token(new), Unchanged, Anytime, Global("join-token", "", &new.id)),
-            Self::RevokeJoinToken { id } => (ANY, Unchanged, Anytime, Global("join-token", "", id)),
+            Self::RestartDeployment(r) | Self::RollbackDeployment(r) => (Unchanged, Anytime, Deployments(from_ref(&r.id))),
+            Self::ScaleDeployment { id, .. } => in_place(id),
+            Self::PromoteDeployment { id } => in_place(id),
+            Self::StartDeployment { id, .. } => in_place(id),
+            Self::StopDeployment { id } => in_place(id),
+            Self::LoseRuntime(_) => (Unchanged, BeforeChange, Objects::None),
+            Self::RerunFailed(request) => (Unchanged, Anytime, Deployments(from_ref(&request.id))),
+            Self::RunSchedule(RunSchedule { id, .. }) | Self::SuspendSchedule { id, .. } => in_place(id),
+            Self::DeleteDeployments { ids } => (Unchanged, Anytime, Deployments(ids)),
+            Self::Prune { namespace, .. } => (Unchanged, Anytime, Namespace(namespace)),
+            Self::CreateNamespace { name } | Self::DeleteNamespace { name } => (Unchanged, Anytime, Namespace(name)),
+            Self::SetNamespaceSecurity { name, .. } => (Unchanged, Anytime, Namespace(name)),
+            Self::SetJobRetention { name, .. } => (Unchanged, Anytime, Namespace(name)),
+            Self::SetNamespaceNetwork { name, .. } => (Unchanged, Anytime, Namespace(name)),
+            Self::ConfigureNetwork { .. } => (Unchanged, Anytime, Objects::None),
+            Self::PutSecret { id, namespace, name, .. } => (Unchanged, BeforeChange, Named("secret", namespace, name, id)),
+            Self::DeleteSecret { id, .. } => (Unchanged, Anytime, Objects::Secret(*id)),
+            Self::PutConfig { id, namespace, name, .. } => (Unchanged, BeforeChange, Named("config", namespace, name, id)),
+            Self::DeleteConfig { id, .. } => (Unchanged, Anytime, Objects::PlainById(PlainId::Config(*id))),
+            Self::CreateVolume(new) => (Unchanged, Anytime, Named("volume", &new.namespace, &new.name, &new.id)),
+            Self::DeleteVolume { id, .. } => (Unchanged, Anytime, Objects::Volume(*id)),
+            Self::CreateUser { id, username, .. } => (Unchanged, Anytime, Global("user", username.as_str(), id)),
+            Self::UpdateUser(update) => (Revoked, Anytime, Objects::User(update.id)),
+            Self::DeleteUser { id } => (Revoked, Anytime, Objects::User(*id)),
+            Self::CreateToken(new) => (Unchanged, Anytime, Global("token", &new.name, &new.id)),
+            Self::RevokeTokens { ids } => (Revoked, Anytime, Objects::Tokens(ids)),
+            Self::RotateToken(rotation) => (Revoked, Anytime, Objects::Tokens(from_ref(&rotation.id))),
+            Self::CreateJoinToken(new) => (Unchanged, Anytime, Global("join-token", "", &new.id)),
+            Self::RevokeJoinToken { id } => (Unchanged, Anytime, Global("join-token", "", id)),
             // The reply names the admitted host.
-            Self::EnrolNode(_) | Self::EnrolMember(_) => (ANY, Unchanged, Anytime, Objects::None),
-            Self::UpdateMember { id, .. } | Self::ActivateMember { id } => (ANY, Unchanged, Anytime, Objects::Member(*id)),
-            Self::RemoveMember { id } => (ANY, Revoked, Anytime, Objects::Member(*id)),
-            Self::RegisterNode { info, .. } => (version::of_agent(info), Unchanged, Anytime, Objects::None),
-            Self::SetNodeStatus { changes } => (version::of_node_status(changes), Unchanged, Anytime, Objects::None),
-            Self::UpdateNode(update) => (version::of_node_update(update), Unchanged, Anytime, Objects::Node(update.node)),
-            Self::RemoveNode { node } => (ANY, Revoked, Anytime, Objects::Node(*node)),
-            Self::Rebalance(request) => (ANY, Unchanged, Anytime, Objects::Migrations(&request.moves)),
-            Self::Claim { .. } | Self::NoteTokenUse { .. } => (ANY, Unchanged, BeforeChange, Objects::None),
-            Self::Report { epoch, reports, .. } => (version::of_report(*epoch, reports), Unchanged, BeforeChange, Objects::None),
-            Self::RotateDataKey(new) => (ANY, Unchanged, Anytime, Global("data-key", "", &new.id)),
-            Self::Reseal(request) => (version::of_rekey(request), Unchanged, Anytime, Objects::None),
-            Self::RotateCa(_) => (ANY, Unchanged, Anytime, Objects::Authority("new")),
-            Self::StepCa(step) if step.force => (ANY, Unchanged, Anytime, Objects::Authority("forced")),
-            Self::StepCa(_) | Self::ConfirmCa(_) | Self::SettleDataKey { .. } => (ANY, Unchanged, Anytime, Objects::None),
-            Self::BeginGeneration(new) => (new.feature(), Unchanged, Anytime, Global("generation", "", &new.generation)),
+            Self::EnrolNode(_) | Self::EnrolMember(_) => (Unchanged, Anytime, Objects::None),
+            Self::UpdateMember { id, .. } | Self::ActivateMember { id } => (Unchanged, Anytime, Objects::Member(*id)),
+            Self::RemoveMember { id } => (Revoked, Anytime, Objects::Member(*id)),
+            Self::RegisterNode { .. } => (Unchanged, Anytime, Objects::None),
+            Self::SetNodeStatus { .. } => (Unchanged, Anytime, Objects::None),
+            Self::UpdateNode(update) => (Unchanged, Anytime, Objects::Node(update.node)),
+            Self::RemoveNode { node } => (Revoked, Anytime, Objects::Node(*node)),
+            Self::Rebalance(request) => (Unchanged, Anytime, Objects::Migrations(&request.moves)),
+            Self::Claim { .. } | Self::NoteTokenUse { .. } => (Unchanged, BeforeChange, Objects::None),
+            Self::Report { .. } => (Unchanged, BeforeChange, Objects::None),
+            Self::RotateDataKey(new) => (Unchanged, Anytime, Global("data-key", "", &new.id)),
+            Self::Reseal(_) => (Unchanged, Anytime, Objects::None),
+            Self::RotateCa(_) => (Unchanged, Anytime, Objects::Authority("new")),
+            Self::StepCa(step) if step.force => (Unchanged, Anytime, Objects::Authority("forced")),
+            Self::StepCa(_) | Self::ConfirmCa(_) | Self::SettleDataKey { .. } => (Unchanged, Anytime, Objects::None),
+            Self::BeginGeneration(new) => (Unchanged, Anytime, Global("generation", "", &new.generation)),
             Self::Ingress(command) => return command.properties(),
             Self::Transfer(command) => return command.properties(),
             Self::Backup(command) => return command.properties(),
@@ -147,49 +139,33 @@ impl Command {
             Self::Hook(command) => return command.properties(),
             Self::Problems(command) => return command.properties(),
             Self::Plain(command) => return command.properties(),
-            Self::Plan { actions } => (version::of_plan(actions), Unchanged, Anytime, Objects::None),
+            Self::Plan { .. } => (Unchanged, Anytime, Objects::None),
         };
-        Properties { feature, access, rejection, objects }
+        Properties { access, rejection, objects }
     }
-}
-
-fn of_manifest<'c>(
-    namespaces: &'c [Name],
-    configs: &'c [ApplyConfig],
-    secrets: &'c [ApplySecret],
-    deployments: &'c [ApplyDeployment],
-) -> Properties<'c> {
-    let objects = Objects::Manifest(namespaces, configs, secrets, deployments);
-    Properties { feature: version::of_manifest(configs, secrets, deployments), access: Unchanged, rejection: Anytime, objects }
 }
 
 impl ReleaseCommand {
     fn properties(&self) -> Properties<'_> {
         let (namespace, name) = self.names();
-        let of = |objects| Properties { feature: Some(Feature::Releases), access: Unchanged, rejection: Anytime, objects };
-        match self {
+        let objects = match self {
             Self::Apply(request) => {
-                let manifest = of_manifest(&request.namespaces, &request.configs, &request.secrets, &request.deployments);
-                let is_watched = request.watch > Span::ZERO || !request.files.is_empty();
-                let own = if is_watched { Feature::WatchedReleases } else { Feature::Releases };
-                let own = if request.partial { Feature::PartialReleases } else { own };
-                Properties { feature: Feature::newest([own].into_iter().chain(manifest.feature)), ..manifest }
+                Objects::Manifest(&request.namespaces, &request.configs, &request.secrets, &request.deployments)
             }
-            Self::Rollback(_) | Self::Abort(_) | Self::Promote(_) => of(Named("release", namespace, name, &"")),
-            Self::End(end) if end.member.is_some() => Properties { feature: Some(Feature::WatchedReleases), ..of(Objects::None) },
-            Self::Advance { .. } | Self::End(_) => of(Objects::None),
-        }
+            Self::Rollback(_) | Self::Abort(_) | Self::Promote(_) => Named("release", namespace, name, &""),
+            Self::Advance { .. } | Self::End(_) => Objects::None,
+        };
+        Properties { access: Unchanged, rejection: Anytime, objects }
     }
 }
 
 impl PlainCommand {
     fn properties(&self) -> Properties<'_> {
-        let (id, of_fields, rejection, objects) = match self {
-            Self::Put { object, .. } => (object.id(), object.feature_of_fields(), BeforeChange, Objects::Plain(object)),
-            Self::Delete { id, .. } => (*id, None, Anytime, Objects::PlainById(*id)),
+        let (rejection, objects) = match self {
+            Self::Put { object, .. } => (BeforeChange, Objects::Plain(object)),
+            Self::Delete { id, .. } => (Anytime, Objects::PlainById(*id)),
         };
-        let features = [id.key().table().feature(), of_fields, Some(Feature::PlainObjects)];
-        Properties { feature: Feature::newest(features.into_iter().flatten()), access: Unchanged, rejection, objects }
+        Properties { access: Unchanged, rejection, objects }
     }
 }
 
@@ -202,12 +178,7 @@ impl HookCommand {
             }
             Self::Settle { .. } | Self::NoteLeader { .. } => (BeforeChange, Objects::None),
         };
-        let feature = match self {
-            Self::Create(new) if new.channel != crate::Channel::default() => Some(Feature::Problems),
-            Self::Create(new) => version::of_event_filters(&new.events),
-            _ => ANY,
-        };
-        Properties { feature, access: Unchanged, rejection, objects }
+        Properties { access: Unchanged, rejection, objects }
     }
 }
 
@@ -217,7 +188,7 @@ impl ProblemCommand {
             Self::Change { .. } => (BeforeChange, Objects::None),
             Self::Silence { target, .. } => (Anytime, Global("silence", target, &"")),
         };
-        Properties { feature: Some(Feature::Problems), access: Unchanged, rejection, objects }
+        Properties { access: Unchanged, rejection, objects }
     }
 }
 
@@ -231,31 +202,14 @@ impl TransferCommand {
                 (BeforeChange, Objects::None)
             }
         };
-        let feature = match self {
-            Self::Report { progress, .. } if progress.is_damage.is_some() => Feature::TypedCauses,
-            Self::NoteStored { is_unverified: true, .. }
-            | Self::Start {
-                work:
-                    TransferWork::Adopt { .. }
-                    | TransferWork::Restore { origin_namespace: Some(_), .. }
-                    | TransferWork::Restore { replaces: true, .. },
-                ..
-            } => Feature::VolumeLineage,
-            _ => Feature::Transfers,
-        };
-        Properties { feature: Some(feature), access: Unchanged, rejection, objects }
+        Properties { access: Unchanged, rejection, objects }
     }
 }
 
 impl BackupCommand {
     fn properties(&self) -> Properties<'_> {
         let objects = Global("backup-target", self.target().as_str(), &"");
-        let feature = match self {
-            Self::PutTarget { options: Some(_), .. } => Feature::BucketOptions,
-            Self::NoteDeleted { .. } | Self::NoteMount { .. } => Feature::VolumeLineage,
-            _ => Feature::Backups,
-        };
-        Properties { feature: Some(feature), access: Unchanged, rejection: Anytime, objects }
+        Properties { access: Unchanged, rejection: Anytime, objects }
     }
 }
 
@@ -266,7 +220,7 @@ impl TrustCommand {
             Self::Delete { name } => (Revoked, Global("trust-rule", name.as_str(), &"")),
             Self::Issue { identity, .. } => (Unchanged, Global("subject", &identity.subject, &"")),
         };
-        Properties { feature: Some(Feature::TrustRules), access, rejection: Anytime, objects }
+        Properties { access, rejection: Anytime, objects }
     }
 }
 
@@ -276,21 +230,21 @@ impl ImageCommand {
             Self::Push(new) => Objects::Image(&new.namespace, &new.name, new.tag.as_deref(), &new.contents.digest),
             Self::Delete { namespace, image } => Objects::Image(namespace, image, None, ""),
         };
-        Properties { feature: Some(Feature::StoredImages), access: Unchanged, rejection: Anytime, objects }
+        Properties { access: Unchanged, rejection: Anytime, objects }
     }
 }
 
 impl HostCommand {
     fn properties(&self) -> Properties<'_> {
-        let (feature, access, objects) = match self {
-            Self::Register(_) | Self::NoteCopy { .. } => (Feature::NodeHosts, Unchanged, Objects::None),
+        let (access, objects) = match self {
+            Self::Register(_) | Self::NoteCopy { .. } => (Unchanged, Objects::None),
             // The reply names the node.
-            Self::Replace(_) => (Feature::NodeReplacement, Revoked, Objects::None),
-            Self::DeleteEmptyVolume { id, .. } => (Feature::NodeHosts, Unchanged, Objects::Volume(*id)),
-            Self::NoteMark { .. } => (Feature::VolumeLineage, Unchanged, Objects::None),
-            Self::AcceptCopy { id, .. } => (Feature::VolumeLineage, Unchanged, Objects::Volume(*id)),
+            Self::Replace(_) => (Revoked, Objects::None),
+            Self::DeleteEmptyVolume { id, .. } => (Unchanged, Objects::Volume(*id)),
+            Self::NoteMark { .. } => (Unchanged, Objects::None),
+            Self::AcceptCopy { id, .. } => (Unchanged, Objects::Volume(*id)),
         };
-        Properties { feature: Some(feature), access, rejection: Anytime, objects }
+        Properties { access, rejection: Anytime, objects }
     }
 }
 
@@ -308,7 +262,7 @@ impl IngressCommand {
         };
         // A node without the role must not receive further private keys.
         let access = if matches!(self, Self::SetRole { enabled: false, .. }) { Revoked } else { Unchanged };
-        Properties { feature: Some(self.required_feature()), access, rejection: Anytime, objects }
+        Properties { access, rejection: Anytime, objects }
     }
 }
 

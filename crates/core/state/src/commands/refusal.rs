@@ -5,11 +5,10 @@ mod reasons;
 
 use std::fmt;
 
-use ring_types::{DataFormat, Feature, Name, Specification};
+use ring_types::{Name, Specification};
 
 pub use self::reasons::RefusalReason;
 use crate::Table;
-use crate::released::texts::released_text;
 
 /// Builds a [`RefusalReason`] from values with `Display`: `reason!(Name, argument = value, variable)`.
 macro_rules! reason {
@@ -67,7 +66,7 @@ pub struct Refusal {
 /// The object and the cause of a rejection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Explanation {
-    /// A finished text: from a cluster below version 5, or from a check outside the state machine.
+    /// A finished text: from a check outside the state machine, or from migrated data.
     Text(String),
     /// The release that shows the rejection chooses its text. The box keeps all replies small.
     Reason(Box<RefusalReason>),
@@ -94,12 +93,11 @@ impl Refusal {
     pub fn new(code: RefusalCode, message: impl Into<String>) -> Self {
         Self { code, explanation: Explanation::Text(message.into()) }
     }
+}
 
-    /// The form of a rejection that all control nodes of a cluster with this version store.
-    pub fn stored(reason: RefusalReason, version: DataFormat) -> Self {
-        let code = reason.code();
-        let text = if version.has(Feature::RefusalReasons) { None } else { released_text(&reason) };
-        Self { code, explanation: text.map_or_else(|| Explanation::Reason(Box::new(reason)), Explanation::Text) }
+impl From<RefusalReason> for Refusal {
+    fn from(reason: RefusalReason) -> Self {
+        Self { code: reason.code(), explanation: Explanation::Reason(Box::new(reason)) }
     }
 }
 

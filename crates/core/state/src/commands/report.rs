@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ring_types::{
-    ExitOutcome, ExitStatus, Health, InstanceId, InstanceState, Interruption, Obstacle, PullProgress, Timestamp, UnknownExit,
-};
+use ring_types::{ExitOutcome, ExitStatus, Health, InstanceId, InstanceState, Interruption, Obstacle, PullProgress, Timestamp};
 
 /// The observed state of one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,24 +18,23 @@ pub struct InstanceReport {
     pub exit: Option<ExitStatus>,
     /// Results of the health checks. None if they are unchanged.
     pub health: Option<Health>,
-    /// The agent stopped the instance because the host had no contact for too long. Requires cluster version 2.
+    /// The agent stopped the instance because the host had no contact for too long.
     pub cut_off: bool,
-    /// Image, secrets and mounts of an instance on hold are ready. Requires cluster version 4.
+    /// Image, secrets and mounts of an instance on hold are ready.
     pub prepared: bool,
-    /// The writable anonymous volumes of a worker: the name of the storage by destination. Requires cluster version 5.
+    /// The writable anonymous volumes of a worker: the name of the storage by destination.
     pub volumes: BTreeMap<String, String>,
-    /// The process of a worker has ended, but its runtime cannot give the exit status now. Requires cluster version 5.
+    /// The process of a worker has ended, but its runtime cannot give the exit status now.
     pub process_ended: bool,
-    /// Why the instance could not start. Requires cluster version 6.
+    /// Why the instance could not start.
     pub obstacle: Option<Obstacle>,
-    /// The node downloads the image at present. Requires cluster version 6.
+    /// The node downloads the image at present.
     pub pull: Option<PullProgress>,
-    /// How the host has caused the exit. Requires cluster version 6.
+    /// How the host has caused the exit.
     pub interruption: Option<Interruption>,
-    /// The processes that the kernel has killed for memory since the start, while the instance kept running. Requires cluster
-    /// version 6.
+    /// The processes that the kernel has killed for memory since the start, while the instance kept running.
     pub memory_kills: u32,
-    /// No registry is known to have `image_digest`. Requires cluster version 6.
+    /// No registry is known to have `image_digest`.
     pub local_image: bool,
 }
 
@@ -62,19 +59,6 @@ impl InstanceReport {
             interruption: None,
             memory_kills: 0,
             local_image: false,
-        }
-    }
-
-    /// Removes the interruption for a cluster that cannot store it. The exit code of a stopped process would then pass for its
-    /// result, so the outcome becomes unknown.
-    pub fn drop_interruption(&mut self) {
-        let reason = match self.interruption.take() {
-            None | Some(Interruption::HostMemory) => return,
-            Some(Interruption::HostShutdown) => UnknownExit::HostRestarted,
-            Some(Interruption::EngineRestart | Interruption::Signal | Interruption::ClientLost) => UnknownExit::InstanceVanished,
-        };
-        if let Some(exit) = &mut self.exit {
-            exit.outcome = ExitOutcome::Unknown(reason);
         }
     }
 

@@ -4,22 +4,21 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ring_types::{
-    BackupLocation, BackupPolicy, BucketOptions, Feature, MountSpec, Name, Retention, Revision, Specification, Timestamp,
-    VolumeId, VolumeKind,
+    BackupLocation, BackupPolicy, BucketOptions, MountSpec, Name, Retention, Revision, Specification, Timestamp, VolumeId,
+    VolumeKind,
 };
 
 use crate::{Deployment, State};
 
-/// A bucket or a folder for backups. Requires cluster version 5.
+/// A bucket or a folder for backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupTarget {
     pub name: Name,
     pub location: BackupLocation,
     /// The keys of a bucket, encrypted with the secret key.
     pub sealed: Vec<u8>,
-    /// Requires cluster version 6.
     pub options: BucketOptions,
-    /// The number of components of the deepest mount point that any host has had for the folder. Requires cluster version 6.
+    /// The number of components of the deepest mount point that any host has had for the folder.
     pub mount_depth: u32,
     /// The cluster was restored, and the former one may still write to the target.
     pub suspended: bool,
@@ -55,7 +54,7 @@ pub struct BackupRecord {
     pub is_damaged: bool,
     /// Webhooks have been told that a backup is late.
     pub is_late: bool,
-    /// Id of the last stored backup. Requires cluster version 6.
+    /// Id of the last stored backup.
     pub newest: Option<String>,
     /// See [`crate::Transfer::is_unverified`].
     pub is_unverified: bool,
@@ -164,7 +163,7 @@ impl State {
 
     /// The specification of a rollback. Volumes that `current` mounts keep their backup policies.
     pub(crate) fn with_current_backups(&self, spec: Arc<Specification>, current: Option<&Specification>) -> Arc<Specification> {
-        let Some(current) = current.filter(|_| self.has(Feature::GuardedRetention)) else { return spec };
+        let Some(current) = current else { return spec };
         let mut kept = Specification::clone(&spec);
         let is_named = |mount: &MountSpec| mount.kind == VolumeKind::Volume && !mount.source.is_empty();
         for same in current.volumes.iter().filter(|mount| is_named(mount)) {

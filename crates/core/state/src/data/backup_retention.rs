@@ -5,7 +5,7 @@ use ring_types::{BackupPolicy, Retention, Span, Timestamp};
 
 const DELAY: Span = Span::seconds(7 * 24 * 3600);
 
-/// The last accepted retention of a volume. Requires cluster version 6.
+/// The last accepted retention of a volume.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AcceptedRetention {
     /// In any other target, all backups stay.

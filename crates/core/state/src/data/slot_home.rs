@@ -24,7 +24,7 @@ pub struct SlotKey {
     pub slot: u32,
 }
 
-/// The node on which a slot has its host folders or its anonymous volumes. Requires cluster version 5.
+/// The node on which a slot has its host folders or its anonymous volumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SlotHome {
     pub namespace: Name,
@@ -107,7 +107,7 @@ impl State {
 
     /// The slots of the deployment stay with their host folders.
     pub fn keeps_folders(&self, deployment: &Deployment) -> bool {
-        self.protects_data() && deployment.spec.stays_with_data() && deployment.spec.data_folders().next().is_some()
+        deployment.spec.stays_with_data() && deployment.spec.data_folders().next().is_some()
     }
 
     /// The slots of the deployment stay with their anonymous volumes.

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use ring_types::{
-    BackupPolicy, InstanceState, Kind, Name, NodeId, Revision, RuntimeKind, Span, Timestamp, TransferId, TransferKind,
-    TransferPhase, VolumeId,
+    BackupPolicy, InstanceState, Kind, Name, NodeId, NodeStatus, Revision, RuntimeKind, Span, Timestamp, TransferId,
+    TransferKind, TransferPhase, VolumeId,
 };
 
 use crate::commands::refusal::{full_name, name_of, reason};
@@ -14,7 +14,7 @@ use crate::{Deployment, Instance, Node, RefusalReason, State, VolumeUser, may_ru
 /// Time after the end of a transfer in which a cordon does not keep the stopped instances from returning.
 const RETURN_TIME: Span = Span::seconds(600);
 
-/// A move, import, backup or restore. Requires cluster version 5.
+/// A move, import, backup or restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transfer {
     pub id: TransferId,
@@ -28,7 +28,7 @@ pub struct Transfer {
     pub progress: TransferProgress,
     /// Id of the stored backup.
     pub stored: Option<String>,
-    /// That backup is an unverified dump. Requires cluster version 6.
+    /// That backup is an unverified dump.
     pub is_unverified: bool,
     /// The new name of the volume that a restore has replaced.
     pub kept_as: Option<Name>,
@@ -70,7 +70,7 @@ pub enum TransferWork {
         replaces: bool,
     },
     /// Gives the name to a copy that the node already has. `content` and `successor` come from its mark. A volume for the copy
-    /// keeps its own content. Requires cluster version 6.
+    /// keeps its own content.
     Adopt {
         copy: VolumeId,
         content: Option<VolumeId>,
@@ -97,8 +97,8 @@ pub struct TransferProgress {
     pub total: u64,
     /// The cause of a wait or of the failure.
     pub message: String,
-    /// The node has found a damaged repository. None if its agent does not report that. Requires cluster version 6.
-    pub is_damage: Option<bool>,
+    /// The node has found a damaged repository.
+    pub is_damage: bool,
 }
 
 /// The log entries of transfers. All steps of an ended transfer are rejected, so a former leader cannot continue one.
@@ -174,6 +174,12 @@ impl Transfer {
 }
 
 impl State {
+    /// A node of the transfer is paused and not lost. A lost one lets the transfer fail, as any other node does.
+    pub fn waits_for_upgrade(&self, transfer: &Transfer) -> bool {
+        let mut nodes = transfer.source().into_iter().chain([transfer.node]).filter_map(|id| self.node(id));
+        nodes.any(|node| node.has_other_format() && node.status != NodeStatus::Lost)
+    }
+
     pub fn transfer(&self, id: TransferId) -> Option<&Arc<Transfer>> {
         self.transfers.get(&id)
     }

@@ -20,9 +20,8 @@ pub struct Volume {
     pub node: Option<NodeId>,
     /// Hosts store the data under the volume id. False for volumes from before cluster version 4, which use namespace and name.
     pub stored_by_id: bool,
-    /// An instance may have run with the volume, so its node must not create it again. Requires cluster version 5.
+    /// An instance may have run with the volume, so its node must not create it again.
     pub used: bool,
-    /// Requires cluster version 5.
     pub backups: Option<crate::BackupRecord>,
     pub lineage: crate::Lineage,
     pub retention: Option<crate::AcceptedRetention>,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-use ring_types::{Feature, MountSpec, Name, REPLACED_VOLUME_MARK, Specification, VolumeDriver};
+use ring_types::{MountSpec, Name, REPLACED_VOLUME_MARK, Specification, VolumeDriver};
 
 use crate::{Deployment, Instance, State, Volume};
 
@@ -92,7 +92,7 @@ impl State {
 
     /// A restore has replaced this volume, and no deployment has mounted it since.
     pub fn is_replaced(&self, volume: &Volume) -> bool {
-        let has_mark = self.has(Feature::Transfers) && volume.name.as_str().contains(REPLACED_VOLUME_MARK);
+        let has_mark = volume.name.as_str().contains(REPLACED_VOLUME_MARK);
         has_mark && self.deployments_mounting(volume).next().is_none()
     }
 

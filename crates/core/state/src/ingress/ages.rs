@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ring_types::ingress::{RouteDefinition, label_routes};
-use ring_types::{Feature, Specification, Timestamp};
+use ring_types::{Specification, Timestamp};
 
 use super::declared::{DeclaredRoute, Ranked};
 use crate::State;
@@ -12,9 +12,6 @@ impl State {
     /// The value of [`crate::Deployment::routed_since`] for a new version. Added hosts and paths inherit nothing.
     pub(crate) fn inherited_route_ages(&self, spec: &Specification) -> BTreeMap<String, Timestamp> {
         let mut ages = BTreeMap::new();
-        if !self.has(Feature::Ingress) {
-            return ages;
-        }
         for route in label_routes(spec).into_iter().flatten() {
             let key = route.key();
             if let Some(since) = inherit(self.routes.by_key.get(&key), spec, |one| one.key_since) {
@@ -25,7 +22,7 @@ impl State {
             }
         }
         // A failed move leaves a route in two manifests. An update of its owner must not pass it to the other one.
-        for key in spec.routes.iter().filter(|_| self.has(Feature::RouteAges)).map(RouteDefinition::key) {
+        for key in spec.routes.iter().map(RouteDefinition::key) {
             let declared =
                 self.routes.by_key.get(&key).into_iter().flatten().filter(|one| !one.rank.retired && !one.rank.from_labels);
             let (own, others): (Vec<_>, Vec<_>) = declared.partition(|one| one.owner() == (&spec.namespace, &spec.name));

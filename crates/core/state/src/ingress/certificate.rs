@@ -40,9 +40,9 @@ pub struct Certificate {
     pub key: KeyId,
     /// Nonce and ciphertext of the private keys of the certificate and the order. Empty without keys.
     pub sealed: Vec<u8>,
-    /// The TXT record of the latest order. Requires cluster version 5.
+    /// The TXT record of the latest order.
     pub challenge: Option<DnsChallenge>,
-    /// The namespace that has used a DNS zone for this host. Requires cluster version 5.
+    /// The namespace that has used a DNS zone for this host.
     pub owner: Option<Name>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,

@@ -1,11 +1,11 @@
 //! Commands for the ingress.
 
 use ring_types::ingress::{DnsZone, IngressSettings};
-use ring_types::{Feature, NodeId, Revision};
+use ring_types::{NodeId, Revision};
 
 use super::{AcmeAccount, Certificate, DnsChallenge};
 
-/// A change of roles, settings, zones or certificates. Requires cluster version 4, or 5 for DNS zones.
+/// A change of roles, settings, zones or certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum IngressCommand {
     /// Gives a node the ingress role, or removes it.
@@ -42,21 +42,4 @@ pub enum IngressCommand {
         version: Revision,
         challenge: DnsChallenge,
     },
-}
-
-impl IngressCommand {
-    pub(crate) fn required_feature(&self) -> Feature {
-        match self {
-            Self::PutDnsZone { .. } | Self::DeleteDnsZone { .. } | Self::RunDnsHook { .. } => Feature::DnsZones,
-            Self::PutCertificate(new) if new.challenge.is_some() || new.owner.is_some() => Feature::DnsZones,
-            Self::Configure(settings) if settings.tcp_ports.is_some() || settings.takeover_ports.is_some() => Feature::RoutePorts,
-            Self::Configure(settings) if !settings.trusted_headers.is_empty() => Feature::TrustedHeaders,
-            Self::SetRole { .. }
-            | Self::Configure(_)
-            | Self::CreateAccount(_)
-            | Self::PutCertificate(_)
-            | Self::DeleteCertificate { .. }
-            | Self::RenewCertificate { .. } => Feature::Ingress,
-        }
-    }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use ring_types::ingress::{RouteDefinition, RouteKey, RouteTls};
-use ring_types::{DeploymentId, Feature, InstanceId, Name, NetworkMode, NodeId, RuntimeKind, Specification};
+use ring_types::{DeploymentId, InstanceId, Name, NetworkMode, NodeId, RuntimeKind, Specification};
 
 use super::TlsHost;
 use super::declared::{DeclaredRoute, Ranked, declared_routes};
@@ -34,10 +34,6 @@ pub(crate) struct RouteIndex {
 pub(super) struct IngressNode {
     pub(super) id: NodeId,
     in_network: bool,
-    /// Its agent passes canaries on to the ingress process.
-    pub(super) supports_canaries: bool,
-    /// Its agent passes rules and TLS to instances on.
-    pub(super) supports_rules: bool,
 }
 
 /// An instance that serves, of a version with routes.
@@ -177,12 +173,7 @@ impl State {
     pub(crate) fn index_ingress_node(&mut self, id: NodeId) {
         let entry = self.node(id).filter(|node| node.ingress).map(|node| {
             let has_tunnel = node.info.network.as_ref().is_some_and(|network| network.tunnel.is_some());
-            IngressNode {
-                id,
-                in_network: has_tunnel && node.block.is_some(),
-                supports_canaries: node.info.level.has(Feature::Canaries),
-                supports_rules: node.info.level.has(Feature::RouteRules),
-            }
+            IngressNode { id, in_network: has_tunnel && node.block.is_some() }
         });
         set(&mut self.routes.nodes, id, entry);
     }

@@ -93,11 +93,7 @@ impl State {
     /// Why a route with rules answers with 503.
     fn rule_problem(&self, key: &RouteKey) -> Option<String> {
         self.routes.guards(key).find_map(|one| {
-            let missing = one.route.required_secrets().find_map(|(name, field)| self.missing_secret(&one.namespace, name, field));
-            missing.or_else(|| {
-                let name = &self.outdated_ingress_node(&one.route)?.name;
-                Some(format!("ingress node '{name}' is too old for this route, and answers with 503: upgrade ring on this node"))
-            })
+            one.route.required_secrets().find_map(|(name, field)| self.missing_secret(&one.namespace, name, field))
         })
     }
 

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use ring_types::ingress::RouteKey;
-use ring_types::{Feature, NodeId, Protocol, Specification};
+use ring_types::{NodeId, Protocol, Specification};
 
 use super::declared::DeclaredRoute;
 use crate::commands::refusal::{name_of, reason};
@@ -16,9 +16,6 @@ impl State {
     /// Checks the ports that a command has added since `before`. A namespace keeps the ports that it already has, so neither an
     /// upgrade nor a new setting blocks its updates.
     pub(crate) fn check_ports(&self, before: &Self, outcomes: &[DeploymentOutcome]) -> Result<(), RefusalReason> {
-        if !self.has(Feature::RoutePorts) {
-            return Ok(());
-        }
         for version in outcomes.iter().filter_map(|outcome| self.deployment(outcome.id)) {
             if let Some(reason) = self.check_listen(before, &version.spec).or_else(|| self.check_published(before, version)) {
                 return Err(reason);

@@ -7,7 +7,7 @@ use ring_types::ingress::{AllowList, Logins, RouteDefinition, RouteKey, RouteRul
 use super::declared::DeclaredRoute;
 use super::index::RouteIndex;
 use crate::commands::refusal::{name_of, reason};
-use crate::{DeploymentOutcome, Node, RefusalReason, State};
+use crate::{DeploymentOutcome, RefusalReason, State};
 
 impl RouteIndex {
     /// The versions whose access rules apply to a key: all that declare it and can get requests, now or after an update.
@@ -35,19 +35,11 @@ impl RouteIndex {
 }
 
 impl State {
-    /// An ingress node whose agent lacks a feature of the route.
-    pub(super) fn outdated_ingress_node(&self, route: &RouteDefinition) -> Option<&Arc<Node>> {
-        route.features().find_map(|feature| self.ingress_nodes().find(|node| !node.info.level.has(feature)))
-    }
-
     /// Checks the versions that a command has created since `before`.
     pub(crate) fn check_rules(&self, before: &Self, outcomes: &[DeploymentOutcome]) -> Result<(), RefusalReason> {
         let new = outcomes.iter().filter(|outcome| before.deployment(outcome.id).is_none());
         for version in new.filter_map(|outcome| self.deployment(outcome.id)) {
             for (index, route) in version.spec.routes.iter().enumerate() {
-                if let Some(node) = self.outdated_ingress_node(route) {
-                    return Err(reason!(IngressLacksRules, deployment = name_of(&version.spec), index, node = node.name));
-                }
                 if self.exposes_password(route) {
                     return Err(reason!(PasswordWithoutTls, deployment = name_of(&version.spec), index));
                 }

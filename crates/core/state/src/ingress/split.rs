@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use ring_types::ingress::{Backend, Route, RouteDefinition, RouteKey, ServedAuthority, ServedCanary, ServedRoute};
+use ring_types::ingress::{Backend, RouteDefinition, RouteKey, ServedAuthority, ServedCanary, ServedRoute};
 
 use super::declared::DeclaredRoute;
 use super::index::{IngressNode, RouteIndex};
@@ -20,10 +20,6 @@ impl RouteIndex {
         // The certificate of the host follows the winner.
         served.route.tls = versions.first()?.route.tls.clone();
         served.rules = self.served_rules(key, &options.rules);
-        if served.is_guarded() && !node.supports_rules {
-            // The node keeps the route without its targets, because a shorter path would get the requests of an absent one.
-            return Some(ServedRoute::new(Route { redirect: None, ..served.route }, served.namespace, served.deployment));
-        }
         let names: BTreeSet<_> = served.all_backends().filter_map(|backend| backend.tls.as_ref()?.ca.clone()).collect();
         served.authorities = names.into_iter().map(|name| ServedAuthority { name, pem: String::new() }).collect();
         Some(served)
@@ -50,15 +46,11 @@ impl RouteIndex {
         if backends.is_empty() {
             backends = with_role(TrafficRole::Standby);
         }
-        let mut canary = weighted.filter(|(one, _)| forwards(one)).map(|(one, weight)| ServedCanary {
+        let canary = weighted.filter(|(one, _)| forwards(one)).map(|(one, weight)| ServedCanary {
             deployment: one.rank.deployment,
             weight,
             backends: self.reachable(one, node).collect(),
         });
-        // An older agent would drop the canary, although no other instance can answer.
-        if let Some(only) = canary.take_if(|canary| !node.supports_canaries && backends.is_empty() && canary.weight > 0) {
-            backends = only.backends;
-        }
         let empty = ServedRoute::new(options.clone().into(), owner.namespace.clone(), owner.name.clone());
         Some((ServedRoute { backends, canary, ..empty }, options))
     }

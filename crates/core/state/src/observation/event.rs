@@ -48,11 +48,11 @@ pub enum EventKind {
     RolloutCompleted,
     /// A rolling update failed. The old version stays.
     RolloutFailed,
-    /// A rolling update began with a canary. Requires cluster version 5.
+    /// A rolling update began with a canary.
     CanaryStarted,
-    /// A canary became ready, is no longer ready, or was omitted. Requires cluster version 5.
+    /// A canary became ready, is no longer ready, or was omitted.
     CanaryChanged,
-    /// A user or the leader promoted a canary. Requires cluster version 5.
+    /// A user or the leader promoted a canary.
     CanaryPromoted,
     /// A restart was requested.
     RestartRequested,
@@ -60,15 +60,15 @@ pub enum EventKind {
     Autoscaled,
     /// A job started another attempt.
     Retried,
-    /// A scheduled job created a run. Requires cluster version 4.
+    /// A scheduled job created a run.
     RunCreated,
-    /// A scheduled job skipped runs. Requires cluster version 4.
+    /// A scheduled job skipped runs.
     RunSkipped,
-    /// The ACME service issued a certificate for a route. Requires cluster version 4.
+    /// The ACME service issued a certificate for a route.
     CertificateIssued,
-    /// The leader could not get a certificate for a route. Requires cluster version 4.
+    /// The leader could not get a certificate for a route.
     CertificateFailed,
-    /// A deployment has the build of a job that it depends on, or another one of the same tag. Requires cluster version 6.
+    /// A deployment has the build of a job that it depends on, or another one of the same tag.
     JobImage,
 }
 

@@ -97,7 +97,7 @@ impl Symptom {
     }
 }
 
-/// A symptom over time. Requires cluster version 6.
+/// A symptom over time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     /// The last stored observation.
@@ -144,7 +144,7 @@ impl Deployment {
     }
 }
 
-/// Holds back new alerts. Requires cluster version 6.
+/// Holds back new alerts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Silence {
     /// A [`Subject::reference`], `namespace/NAME`, or `cluster` for all.

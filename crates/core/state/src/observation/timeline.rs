@@ -7,7 +7,7 @@ use ring_types::{Name, Revision, TimelineKind, Timestamp};
 
 use crate::{EventLevel, State, Subject, limits};
 
-/// One event, or several equal ones in a short time. Requires cluster version 6.
+/// One event, or several equal ones in a short time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TimelineEntry {
     pub id: u64,

@@ -86,19 +86,16 @@ pub enum HookObject {
     Cluster {
         id: ClusterId,
     },
-    /// Requires cluster version 5.
     Release {
         namespace: Name,
         name: Name,
         number: u64,
     },
-    /// Requires cluster version 5.
     Volume {
         id: ring_types::VolumeId,
         namespace: Name,
         name: Name,
     },
-    /// Requires cluster version 6.
     Problem {
         subject: crate::Subject,
         key: String,

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{NodeId, NodeStatus, Specification};
+use ring_types::{NodeId, Specification};
 
 use crate::{Deployment, Node, State};
 
@@ -15,7 +15,7 @@ impl Node {
     }
 
     fn is_available(&self, spec: &Specification) -> bool {
-        self.status == NodeStatus::Ready && self.drain.is_none() && self.outage(spec.runtime).is_none() && self.matches(spec)
+        self.is_in_service() && self.drain.is_none() && self.outage(spec.runtime).is_none() && self.matches(spec)
     }
 }
 

@@ -65,6 +65,8 @@ pub enum RejectionReason {
     RuntimeMissing(String),
     /// The node does not meet a constraint or is not in the requested list.
     Constraint(String),
+    /// The placement group of the deployment excludes the node. The text names the group and its rule.
+    Group(String),
     /// Too little free CPU. The value is the largest gap in millicores.
     Cpu(u64),
     /// Too little free memory. The value is the largest gap in bytes.
@@ -80,26 +82,25 @@ pub enum RejectionReason {
         /// Name of the node with the data. None if that node was removed from the cluster.
         node: Option<String>,
     },
-    /// The agent does not support a field of the specification.
-    AgentTooOld,
+    /// The node is paused, see [`Node::has_other_format`].
+    OtherFormat,
     /// Too few free GPUs. The value is the largest gap.
     Gpus(u32),
-    /// A slot can run only on the node with its host folders or anonymous volumes, and this node does not accept it. Requires
-    /// cluster version 5.
+    /// A slot can run only on the node with its host folders or anonymous volumes, and this node does not accept it.
     Data {
         slot: u32,
         /// Name of the node with the data. None if that node was removed from the cluster.
         node: Option<String>,
     },
-    /// An earlier instance may still write to the data on this node. Requires cluster version 5.
+    /// An earlier instance may still write to the data on this node.
     Writer,
-    /// A disk of the node is almost full. Requires cluster version 5.
+    /// A disk of the node is almost full.
     Disk,
-    /// The instance needs a cluster address, and the cluster network of the node is broken. Requires cluster version 5.
+    /// The instance needs a cluster address, and the cluster network of the node is broken.
     Network,
-    /// The free capacity is kept for a slot that restarts, or for a deployment whose turn comes first. Requires cluster version 6.
+    /// The free capacity is kept for a slot that restarts, or for a deployment whose turn comes first.
     Kept,
-    /// The node has reached its own limit of instances. Requires cluster version 6.
+    /// The node has reached its own limit of instances.
     NodeLimit,
 }
 
@@ -125,12 +126,13 @@ const fn is_permanent(reason: &RejectionReason) -> bool {
         RejectionReason::NoNodes
         | RejectionReason::RuntimeMissing(_)
         | RejectionReason::Constraint(_)
+        | RejectionReason::Group(_)
         | RejectionReason::Port(_)
         | RejectionReason::Volume { node: None, .. }
-        | RejectionReason::Data { .. }
-        | RejectionReason::AgentTooOld => true,
-        // Resources become free, and nodes return or are uncordoned. If data is on a known node, this node has its own reason.
+        | RejectionReason::Data { .. } => true,
+        // Resources become free, and nodes return, are upgraded or are uncordoned. If data is on a known node, this node has its own reason.
         RejectionReason::NotReady
+        | RejectionReason::OtherFormat
         | RejectionReason::Cordoned
         | RejectionReason::Cpu(_)
         | RejectionReason::Memory(_)

@@ -54,7 +54,7 @@ pub enum SealedValue {
         /// The version that was read.
         version: Revision,
     },
-    /// One of [`crate::SecretHistory::others`]. Requires cluster version 6.
+    /// One of [`crate::SecretHistory::others`].
     OtherSecretValue { id: SecretId, number: u64 },
     /// The registry password of a deployment. The previous version of the deployment may contain the same one.
     Password {
@@ -62,7 +62,7 @@ pub enum SealedValue {
         /// Digest of the password. It changes with the password.
         digest: [u8; 32],
     },
-    /// The registry password of a member of a release. Requires cluster version 5.
+    /// The registry password of a member of a release.
     ReleasePassword {
         release: HistoryKey,
         member: Name,

@@ -19,7 +19,6 @@ pub struct Secret {
     pub sealed: Vec<u8>,
     /// The data key that encrypted the value.
     pub key: KeyId,
-    /// Requires cluster version 6.
     pub history: SecretHistory,
     /// Creation time.
     pub created_at: Timestamp,
@@ -59,7 +58,7 @@ pub struct SecretValue {
     pub digest: String,
 }
 
-/// One secret of a manifest. Requires cluster version 6.
+/// One secret of a manifest.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ApplySecret {
     /// The id of the existing secret, if there is one.

@@ -4,7 +4,7 @@ macro_rules! tables {
     (
         rows {$(
             $number:literal $table:ident $(($($part:ident: $part_type:ty $(= $compute:path)?),+))? => $row:ty,
-            $field:ident: $storage:tt $(, indexes($index:ident, $unindex:ident))? $(, since $feature:ident)?;
+            $field:ident: $storage:tt $(, indexes($index:ident, $unindex:ident))?;
         )*}
         derived { $($derived:ident: $derived_type:ty,)* }
     ) => {
@@ -40,14 +40,6 @@ macro_rules! tables {
         impl Table {
             /// All tables by number.
             pub const ALL: [Self; [$($number),*].len()] = [$(Self::$table),*];
-
-            /// The feature that added the table. None for the tables that are older than cluster versions.
-            pub const fn feature(self) -> Option<Feature> {
-                $($(if matches!(self, Self::$table) {
-                    return Some(Feature::$feature);
-                })?)*
-                None
-            }
         }
 
         impl RowKey {

@@ -4,7 +4,7 @@ macro_rules! plain {
     ($(
         $(#[$doc:meta])*
         $kind:ident($id:ty) $(, in_use($check:ident))? {
-            $($(#[$field_doc:meta])* $field:ident: $type:ty $(, since $feature:ident)?;)+
+            $($(#[$field_doc:meta])* $field:ident: $type:ty;)+
         }
     )+) => {
         $(
@@ -58,16 +58,6 @@ macro_rules! plain {
             pub(crate) fn names(&self) -> (&Name, &Name) {
                 match self {
                     $(Self::$kind(object) => object.names(),)+
-                }
-            }
-
-            /// The newest feature of the fields that differ from their default.
-            #[allow(unused_variables)] // Kinds without `since` ignore the object.
-            pub(crate) fn feature_of_fields(&self) -> Option<Feature> {
-                match self {
-                    $(Self::$kind(object) => {
-                        Feature::newest(Feature::used([$($((object.$field != <$type>::default(), Feature::$feature),)?)+]))
-                    })+
                 }
             }
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
-use ring_types::{DataFormat, Name};
+use ring_types::Name;
 
-use crate::{Clock, FormatRow, State};
+use crate::{Clock, State};
 
 pub(crate) trait Storage {
     type Key;
@@ -197,27 +197,5 @@ impl Storage for Clock {
 
     fn delete(&mut self, (): &()) -> Option<Self> {
         Some(std::mem::take(self))
-    }
-}
-
-/// The first version has no row, because its releases reject data with this table.
-impl Storage for DataFormat {
-    type Key = ();
-    type Row = FormatRow;
-
-    fn row(&self, (): &()) -> Option<FormatRow> {
-        (*self > Self::FIRST).then_some(FormatRow { level: *self })
-    }
-
-    fn rows(&self) -> impl Iterator<Item = FormatRow> {
-        self.row(&()).into_iter()
-    }
-
-    fn put(&mut self, (): &(), row: FormatRow) -> Option<FormatRow> {
-        std::mem::replace(self, row.level).row(&())
-    }
-
-    fn delete(&mut self, (): &()) -> Option<FormatRow> {
-        std::mem::take(self).row(&())
     }
 }

@@ -1,4 +1,4 @@
-//! Releases: the history of a manifest with a name. They require cluster version 5.
+//! Releases: the history of a manifest with a name.
 //!
 //! A history begins with the first apply, and ends when the last deployment of its name has been deleted. Only the newest release
 //! of a history can be progressing.
@@ -127,7 +127,7 @@ pub struct Membership {
     pub release: Option<Name>,
     /// The mounted configs with fixed contents. Instances read all others from the current config.
     pub configs: PinnedConfigs,
-    /// The values with which this version was applied. Requires cluster version 6.
+    /// The values with which this version was applied.
     pub secrets: PinnedSecrets,
     /// The entries of `depends_on` that do not count, because a rollback runs no jobs. The specification keeps them, so that it
     /// stays equal to the manifest.

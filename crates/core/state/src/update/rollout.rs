@@ -8,8 +8,8 @@
 use std::sync::Arc;
 
 use ring_types::{
-    DataFormat, DeploymentId, Feature, Goal, InstanceState, Kind, Name, NetworkMode, NodeId, NodeStatus, Permission, Span,
-    Specification, Timestamp, VolumeKind,
+    DeploymentId, Goal, InstanceState, Kind, Name, NetworkMode, NodeId, NodeStatus, Permission, Span, Specification, Timestamp,
+    VolumeKind,
 };
 
 use crate::{Canary, Deployment, Instance, PinnedConfigs, PinnedSecrets, RegistryPassword, State, Strategy};
@@ -26,7 +26,7 @@ pub struct Rollout {
     /// The highest number of ready instances so far.
     pub ready: u32,
     pub strategy: Strategy,
-    /// The update begins with a canary. Requires cluster version 5.
+    /// The update begins with a canary.
     pub canary: Option<Canary>,
 }
 
@@ -57,11 +57,11 @@ pub struct PreviousVersion {
     /// Its specification.
     pub spec: Arc<Specification>,
     pub registry_password: Option<RegistryPassword>,
-    /// The owner of its anonymous volumes, which stay for a rollback. Requires cluster version 5.
+    /// The owner of its anonymous volumes, which stay for a rollback.
     pub volume_origin: Option<DeploymentId>,
-    /// The digest of its image. None for an image that is in no registry. Requires cluster version 5.
+    /// The digest of its image. None for an image that is in no registry.
     pub image_digest: Option<String>,
-    /// The contents of configs that a release gave it. Requires cluster version 5.
+    /// The contents of configs that a release gave it.
     pub configs: PinnedConfigs,
     /// See [`crate::Membership::secrets`].
     pub secrets: PinnedSecrets,
@@ -89,11 +89,11 @@ pub fn parent_replicas(parent: u32, child: u32, ready: u32) -> u32 {
     parent.saturating_sub(ready).max(parent.min(child - ready))
 }
 
-/// Whether several instances write to the same volume. From [`PRIVATE_UNNAMED_VOLUMES`] on, volumes without a name do not count,
+/// Whether several instances write to the same volume. Volumes without a name do not count,
 /// because each instance has its own.
-fn writes_shared_volume(spec: &Specification, level: DataFormat) -> bool {
+fn writes_shared_volume(spec: &Specification) -> bool {
     spec.volumes.iter().any(|volume| {
-        let shared = !level.has(Feature::PrivateUnnamedVolumes) || !volume.source.is_empty();
+        let shared = !volume.source.is_empty();
         volume.kind == VolumeKind::Volume && volume.permission == Permission::ReadWrite && shared && !volume.per_replica
     })
 }
@@ -132,9 +132,7 @@ impl State {
     /// [`Specification::stop_on_disconnect`]. The planner does not know which ports an instance uses on the network of its host.
     /// Published ports do not count: the planner places two versions with the same port on different hosts.
     pub fn is_exclusive(&self, spec: &Specification) -> bool {
-        spec.network == NetworkMode::Host
-            || spec.stop_on_disconnect.is_some()
-            || writes_shared_volume(spec, self.cluster_version())
+        spec.network == NetworkMode::Host || spec.stop_on_disconnect.is_some() || writes_shared_volume(spec)
     }
 
     /// The deployment may have one additional instance for a short time. This is not allowed if two instances would write to the same
@@ -142,11 +140,9 @@ impl State {
     /// [`Specification::stop_on_disconnect`] is set.
     pub fn may_surge(&self, deployment: &Deployment) -> bool {
         let spec = &deployment.spec;
-        // Before this feature, `stop_on_disconnect` allowed an overlap, and old logs must give the same state.
-        let alone = self.has(Feature::PrivateUnnamedVolumes) && spec.stop_on_disconnect.is_some();
-        !alone
+        spec.stop_on_disconnect.is_none()
             && spec.node_group.is_none()
-            && !writes_shared_volume(spec, self.cluster_version())
+            && !writes_shared_volume(spec)
             && !self.has_slot_data(deployment)
     }
 
@@ -155,12 +151,11 @@ impl State {
         let workers = from.kind == Kind::Worker && to.kind == Kind::Worker;
         if from.every_node || to.every_node {
             // Only the slots of `replicas: all` pair the instances of one node.
-            let is_paired = |spec: &Specification| spec.every_node && !writes_shared_volume(spec, self.cluster_version());
+            let is_paired = |spec: &Specification| spec.every_node && !writes_shared_volume(spec);
             return is_paired(from) && is_paired(to);
         }
         // Members are replaced slot by slot, so their ports on a host never overlap.
-        let has_members =
-            |spec: &Specification| spec.has_replica_volumes() && !writes_shared_volume(spec, self.cluster_version());
+        let has_members = |spec: &Specification| spec.has_replica_volumes() && !writes_shared_volume(spec);
         workers && ((has_members(from) && has_members(to)) || (!self.is_exclusive(from) && !self.is_exclusive(to)))
     }
 

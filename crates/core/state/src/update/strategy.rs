@@ -7,10 +7,9 @@ use crate::Deployment;
 pub enum Strategy {
     /// An old instance stops when a new one is ready. Only this strategy can begin with a canary.
     StartFirst,
-    /// The old instance of a slot stops before the new one starts, because of its data or `update.order`. Requires cluster
-    /// version 5.
+    /// The old instance of a slot stops before the new one starts, because of its data or `update.order`.
     BySlot,
-    /// All old instances stop when all new ones are prepared. Requires cluster version 4.
+    /// All old instances stop when all new ones are prepared.
     AtOnce,
 }
 

@@ -12,16 +12,9 @@
 
 use std::sync::Arc;
 
-use ring_types::{Feature, Goal};
+use ring_types::Goal;
 
-use crate::{Deployment, Instance, Node, RolloutPhase, State, Strategy, may_run};
-
-impl Node {
-    /// The agent can prepare an instance without starting it.
-    pub fn supports_hold(&self) -> bool {
-        self.info.level.has(Feature::Hold)
-    }
-}
+use crate::{Deployment, Instance, RolloutPhase, State, Strategy, may_run};
 
 /// The instance runs or can start, and is not on hold.
 pub fn may_start(instance: &Instance) -> bool {
@@ -73,7 +66,7 @@ impl State {
     /// An old instance that ring cannot stop now. The new version cannot start before its end, so the other old instances have to
     /// keep running.
     pub fn unstoppable<'a>(&'a self, child: &'a Deployment) -> Option<&'a Arc<Instance>> {
-        let old = self.excluded_versions(child).filter(|_| self.protects_data());
+        let old = self.excluded_versions(child);
         old.flat_map(|other| self.instances_of(other.id)).find(|i| may_start(i) && !self.is_reachable(i))
     }
 }

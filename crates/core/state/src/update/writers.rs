@@ -60,7 +60,7 @@ impl State {
 
     /// The versions whose instances these rules compare. A job needs no rules, because it waits for its whole predecessor.
     fn versions_of<'a>(&'a self, deployment: &'a Deployment) -> impl Iterator<Item = &'a Arc<Deployment>> {
-        let applies = self.protects_data() && deployment.spec.kind == Kind::Worker;
+        let applies = deployment.spec.kind == Kind::Worker;
         applies.then(|| self.deployments_named(&deployment.spec.namespace, &deployment.spec.name)).into_iter().flatten()
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{DeploymentStatus, Feature, Goal, InstanceState, Kind, Name};
+use ring_types::{DeploymentStatus, Goal, InstanceState, Kind, Name, Reason};
 
 use crate::{Deployment, State};
 
@@ -13,24 +13,16 @@ impl Deployment {
     }
 }
 
-/// Whether a status ends a job. Below cluster version 4, a job without a suitable node ended as `InsufficientResources`. Later
-/// versions keep it pending.
+/// Whether a status ends a job. Only migrated jobs have `InsufficientResources`: the planner keeps such a job pending.
 pub(crate) const fn is_final_for_jobs(status: DeploymentStatus) -> bool {
     status.is_final() || matches!(status, DeploymentStatus::InsufficientResources)
 }
 
 impl State {
-    /// Workers recover automatically: each slot counts its own restarts, and changed nodes trigger a new placement. Requires
-    /// cluster version 4.
-    pub fn supports_worker_recovery(&self) -> bool {
-        self.has(Feature::RestartsPerSlot)
-    }
-
-    /// The status does not change without a request. From cluster version 4 on, a worker without a suitable node is placed when
-    /// nodes change.
+    /// The status does not change without a request. A worker without a suitable node is placed when nodes change.
     pub fn is_final(&self, deployment: &Deployment) -> bool {
         let too_large = deployment.status == DeploymentStatus::InsufficientResources;
-        deployment.status.is_final() || (too_large && (deployment.spec.kind == Kind::Job || !self.supports_worker_recovery()))
+        deployment.status.is_final() || (too_large && deployment.spec.kind == Kind::Job)
     }
 
     /// An instance of the job runs, or can still be created.
@@ -52,11 +44,7 @@ impl State {
     /// The deployment has ended and no instance can run. A worker that was scaled to zero does not count, because its owner may
     /// scale it again.
     fn is_prunable(&self, deployment: &Deployment) -> bool {
-        use DeploymentStatus::{Creating, Error, Pending, Running};
-        if !self.supports_worker_recovery() {
-            return !matches!(deployment.status, Pending | Creating | Running);
-        }
-        let stopped_by_check = deployment.status == Error && deployment.reason == ring_types::StopCause::StoppedByCheck.as_str();
+        let stopped_by_check = deployment.status == DeploymentStatus::Error && deployment.reason == Some(Reason::StoppedByCheck);
         let ended = self.is_final(deployment) || stopped_by_check;
         ended && !self.instances_of(deployment.id).any(|instance| instance.state.is_live())
     }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use ring_types::image::without_tag;
-use ring_types::{Feature, Kind, Name, NodeId, PullPolicy, ReleaseStatus};
+use ring_types::{Kind, Name, NodeId, PullPolicy, ReleaseStatus};
 
 use crate::{Deployment, Instance, State};
 
@@ -14,7 +14,7 @@ const SHORT_DIGEST: usize = 19;
 impl State {
     /// The job whose digest the first instance of a deployment takes on this node.
     pub(crate) fn job_to_follow<'s>(&'s self, deployment: &'s Deployment, node: NodeId) -> Option<&'s Deployment> {
-        if deployment.image_digest.is_some() || names_digest(deployment) || !self.has(Feature::JobImages) {
+        if deployment.image_digest.is_some() || names_digest(deployment) {
             return None;
         }
         // Other nodes can have their own build of an image that no registry has.

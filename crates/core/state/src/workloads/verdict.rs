@@ -4,7 +4,7 @@ use ring_types::{Kind, Timestamp};
 
 use crate::Deployment;
 
-/// The result of a deployment so far. Requires cluster version 6.
+/// The result of a deployment so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Verdict {
     pub phase: Phase,
@@ -81,11 +81,16 @@ impl Verdict {
     }
 }
 
+impl Default for Verdict {
+    /// The verdict of a new deployment.
+    fn default() -> Self {
+        Self::open(0)
+    }
+}
+
 impl Deployment {
-    /// The stored verdict, or the failure that a request or the end of an update has caused without a plan. None until a leader
-    /// with cluster version 6 has planned the deployment, and for a job that has ended before.
-    pub fn verdict(&self) -> Option<Verdict> {
-        let stored = self.verdict?;
+    /// The stored verdict, or the failure that a request or the end of an update has caused without a plan.
+    pub fn verdict(&self) -> Verdict {
         let cause = if self.deleting {
             Cause::Deleted
         } else if self.has_failed_rollout() {
@@ -93,18 +98,13 @@ impl Deployment {
         } else if self.stopped && self.spec.kind == Kind::Worker {
             Cause::Stopped
         } else {
-            return Some(stored);
+            return self.verdict;
         };
-        Some(Verdict { phase: Phase::Failed, cause: Some(cause), ..Verdict::open(stored.round) })
+        Verdict { phase: Phase::Failed, cause: Some(cause), ..Verdict::open(self.verdict.round) }
     }
 
     /// Whether the verdict has this phase.
     pub fn is_in_phase(&self, phase: Phase) -> bool {
-        self.verdict().is_some_and(|verdict| verdict.phase == phase)
-    }
-
-    /// See [`Verdict::round`].
-    pub fn verdict_round(&self) -> u32 {
-        self.verdict.map_or(0, |verdict| verdict.round)
+        self.verdict().phase == phase
     }
 }

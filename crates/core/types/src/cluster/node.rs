@@ -67,16 +67,16 @@ pub struct NodeInfo {
     pub address: String,
     /// The format of the program of the agent.
     pub format: DataFormat,
-    /// Ids of the GPUs of the host. Requires cluster version 4.
+    /// Ids of the GPUs of the host.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gpus: Vec<String>,
-    /// The part of the node in the cluster network. None for older agents. Requires cluster version 4.
+    /// The part of the node in the cluster network. None for older agents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<Box<NodeNetwork>>,
-    /// A disk of the node is almost full. Requires cluster version 5.
+    /// A disk of the node is almost full.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disk_pressure: bool,
-    /// The highest number of instances on the node. Requires cluster version 6.
+    /// The highest number of instances on the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_instances: Option<u32>,
 }

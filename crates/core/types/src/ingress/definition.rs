@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{BackendTls, Route, RouteKey, RouteProtocol, RouteRules, RouteTls};
-use crate::{Feature, Span};
+use crate::Span;
 
 /// A route in a specification. [`Route`] is its released part, and describes the fields that both have.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,16 +54,6 @@ impl RouteDefinition {
     /// The requests or connections that the route receives.
     pub fn key(&self) -> RouteKey {
         RouteKey::new(self.listen, &self.host, &self.path)
-    }
-
-    /// The features that control nodes and ingress nodes need for this route, in addition to [`Feature::Routes`].
-    pub fn features(&self) -> impl Iterator<Item = Feature> + use<> {
-        let has_page = self.rules.unavailable_page.is_some();
-        Feature::used([
-            (self.rules.names().count() > usize::from(has_page), Feature::RouteRules),
-            (self.instance_tls.is_some(), Feature::InstanceTls),
-            (has_page, Feature::UnavailablePage),
-        ])
     }
 
     /// The secrets without which the route forwards no request, each with its field. The certificate is not among them.

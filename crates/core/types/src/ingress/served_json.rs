@@ -1,7 +1,7 @@
 //! The form of a route on the socket of an ingress process.
 //!
-//! During an upgrade, a process of an older release receives the view, and ignores unknown fields. So a route with rules or with
-//! TLS to instances has its targets in a field that such a process does not know. That process then answers with 503.
+//! An ingress process outlives the upgrade of its agent, and ignores unknown fields. So a route with rules or with TLS to instances
+//! has its targets in the same field as its rules: a process that cannot read the rules answers with 503.
 
 use serde::{Deserialize, Serialize};
 
@@ -58,15 +58,15 @@ mod tests {
     use crate::InstanceId;
     use crate::ingress::{BackendTls, Logins, RouteProtocol};
 
-    /// The fields that a released process reads.
+    /// The fields without the rules.
     #[derive(Deserialize)]
-    struct Released {
+    struct Unguarded {
         route: Route,
         backends: Vec<Backend>,
     }
 
     #[test]
-    fn an_older_process_finds_no_target_of_a_guarded_route() {
+    fn a_reader_that_ignores_the_rules_finds_no_target_of_a_guarded_route() {
         let name = Name::new("web").unwrap();
         let (instance, address) = (InstanceId(uuid::Uuid::nil()), "10.0.0.1:80".parse().unwrap());
         let backend = Backend { instance, address, protocol: RouteProtocol::Http, proxy_protocol: false, tls: None };
@@ -78,7 +78,7 @@ mod tests {
         for (served, is_visible) in [(public, true), (protected, false), (encrypted, false)] {
             let text = serde_json::to_string(&served).unwrap();
             assert_eq!(serde_json::from_str::<ServedRoute>(&text).unwrap(), served);
-            let old: Released = serde_json::from_str(&text).unwrap();
+            let old: Unguarded = serde_json::from_str(&text).unwrap();
             assert_eq!((old.route.redirect.is_some(), !old.backends.is_empty()), (is_visible, is_visible));
         }
     }

@@ -52,7 +52,7 @@ pub struct ServedRoute {
     pub deployment: Name,
     /// The instances that may receive new requests, without those of `canary`.
     pub backends: Vec<Backend>,
-    /// The new version that waits for its promotion. It has its own list, so an older ingress process sends it no request.
+    /// The new version that waits for its promotion.
     pub canary: Option<ServedCanary>,
     /// The authorities that the backends name.
     pub authorities: Vec<ServedAuthority>,
@@ -71,7 +71,7 @@ impl ServedRoute {
         self.backends.iter().chain(self.canary.iter().flat_map(|canary| &canary.backends))
     }
 
-    /// An ingress of an older release must not serve the route, because it would ignore rules and send plain text to instances.
+    /// The route has rules, or TLS to its instances.
     pub fn is_guarded(&self) -> bool {
         self.rules != ServedRules::default() || self.all_backends().any(|backend| backend.tls.is_some())
     }

@@ -1,6 +1,6 @@
 //! Divides the address range: a block for each node, subnets in each block, and the virtual IPs of services.
 //!
-//! The state machine allocates addresses with these functions. A change of their results needs a cluster version.
+//! The state machine allocates addresses with these functions. A change of their results needs a new format.
 
 use std::net::Ipv4Addr;
 use std::str::FromStr;
@@ -8,7 +8,7 @@ use std::str::FromStr;
 use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
 
-use crate::{DataFormat, Feature, RuntimeKind};
+use crate::RuntimeKind;
 
 /// The prefix length of a subnet. A subnet belongs to one namespace and one runtime on one node.
 pub const SUBNET_PREFIX: u8 = 27;
@@ -38,13 +38,6 @@ impl AddressPlan {
     /// A host cannot see the networks behind its gateway. So the ranges avoid the defaults of clouds, container engines,
     /// Kubernetes and VPN servers. Each /12 in 10.0.0.0/8 contains such a default.
     pub const DEFAULT_RANGES: [Ipv4Net; 3] = [network(10, 56, 13), network(10, 24, 13), network(10, 72, 13)];
-    /// The default ranges below cluster version 5. Control nodes of those releases select from them.
-    pub const EARLIER_RANGES: [Ipv4Net; 3] = [network(10, 160, 12), network(10, 48, 12), network(10, 224, 12)];
-
-    /// The ranges from which a cluster with this version selects.
-    pub fn default_ranges(version: DataFormat) -> [Ipv4Net; 3] {
-        if version.has(Feature::SmallerNetworkRanges) { Self::DEFAULT_RANGES } else { Self::EARLIER_RANGES }
-    }
 
     /// Checks the plan. `example` is the range that a message recommends.
     ///

@@ -18,7 +18,7 @@ pub enum HookKind {
     Scaled,
     /// A deployment entered an error status.
     Error,
-    /// A release started or ended. Requires cluster version 5.
+    /// A release started or ended.
     ReleaseStatusChanged,
     /// A backup of a volume or a snapshot of the cluster was stored.
     BackupSucceeded,
@@ -30,7 +30,7 @@ pub enum HookKind {
     LeaderChanged,
     /// A user requested a test delivery.
     Test,
-    /// A problem has lasted until its alert. Requires cluster version 6.
+    /// A problem has lasted until its alert.
     ProblemOpened,
     /// Such a problem has ended.
     ProblemResolved,

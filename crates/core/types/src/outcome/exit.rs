@@ -41,7 +41,7 @@ pub enum ExitOutcome {
         /// The message of the runtime, for people.
         message: String,
     },
-    /// The runtime could not execute the command. A retry does not help. Requires cluster version 4.
+    /// The runtime could not execute the command. A retry does not help.
     CommandError {
         /// The exit code that a shell returns: 127 for a missing program, 126 for a file that is not executable.
         code: i32,
@@ -101,7 +101,7 @@ pub enum UnknownExit {
     /// The runtime has no record of the instance or of its end. For example, its container was removed by hand, or the engine was
     /// killed before it stored the exit status.
     InstanceVanished,
-    /// The virtual machine disappeared or restarted before it reported an exit status. Requires cluster version 2.
+    /// The virtual machine disappeared or restarted before it reported an exit status.
     VmLost,
     /// The host went down while the instance ran, and kept no record of the end.
     HostRestarted,

@@ -11,7 +11,7 @@ pub struct Health {
     /// Checks that failed `threshold` times in a row, in the order of the specification.
     pub failing: Vec<FailingCheck>,
     /// A check without `readiness` or a port of a route that has not passed yet, for people. No update and no wait counts the
-    /// instance until then. The text is empty during a normal start. Requires cluster version 6.
+    /// instance until then. The text is empty during a normal start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unproven: Option<String>,
 }

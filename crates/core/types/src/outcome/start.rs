@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The cause of a failed start, where it changes a decision. [`crate::StartFailure`] is released, and gains no values.
+/// The cause of a failed start, where it changes a decision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Obstacle {

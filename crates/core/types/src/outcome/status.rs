@@ -191,8 +191,7 @@ pub enum StopCause {
     MakesRoom,
     /// Another instance replaces it on another node, for an even spread.
     Rebalanced,
-    /// The agent stopped the instance because of `stop_on_disconnect`. There was no request from a control node. Requires cluster
-    /// version 2.
+    /// The agent stopped the instance because of `stop_on_disconnect`. There was no request from a control node.
     Disconnected,
 }
 

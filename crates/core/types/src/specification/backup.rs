@@ -166,7 +166,7 @@ impl StoredBackup {
         self.tags.iter().any(|tag| tag == Self::UNVERIFIED)
     }
 
-    /// The identity of the data. None for data from before cluster version 6.
+    /// The identity of the data. None for migrated data without one.
     pub fn content(&self) -> Option<VolumeId> {
         self.tag(Self::CONTENT)
     }

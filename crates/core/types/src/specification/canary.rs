@@ -1,4 +1,4 @@
-//! The manifest field `update.canary`: a new version runs beside the complete old one until a decision. It requires cluster version 5.
+//! The manifest field `update.canary`: a new version runs beside the complete old one until a decision.
 
 use std::fmt;
 use std::str::FromStr;

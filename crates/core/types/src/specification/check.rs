@@ -54,7 +54,7 @@ pub struct CheckSpec {
     pub min_healthy_time: Span,
     /// Failures within this time after the start do not count.
     pub start_period: Span,
-    /// Time between probes within `start_period`, until one has passed. Requires cluster version 6.
+    /// Time between probes within `start_period`, until one has passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_interval: Option<Span>,
 }

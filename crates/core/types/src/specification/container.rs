@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 
 use crate::Memory;
 
-/// Options of a container. They require cluster version 4.
+/// Options of a container.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ContainerOptions {

@@ -1,4 +1,4 @@
-//! Options of jobs: schedules, indexes and concurrency groups. All of them require cluster version 4.
+//! Options of jobs: schedules, indexes and concurrency groups.
 
 use std::fmt;
 use std::str::FromStr;

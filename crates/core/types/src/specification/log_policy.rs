@@ -1,4 +1,4 @@
-//! The manifest field `logs`. It requires cluster version 5.
+//! The manifest field `logs`.
 
 use serde::{Deserialize, Serialize};
 

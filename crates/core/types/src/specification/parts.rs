@@ -351,7 +351,7 @@ impl Default for RestartPolicy {
 }
 
 impl RestartPolicy {
-    /// The value of `max` for no limit. It is a number so that older clients can read it.
+    /// The value of `max` for no limit.
     pub const UNLIMITED: u32 = u32::MAX;
 
     /// The delay before restart `count`, counted from 1.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// They require cluster version 5. An absent value is that of the image.
+/// An absent value is that of the image.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[allow(clippy::struct_excessive_bools, reason = "each is a field of the manifest")]

@@ -1,4 +1,4 @@
-//! The manifest field `release`, and the status of a release. They require cluster version 5.
+//! The manifest field `release`, and the status of a release.
 
 use std::fmt;
 use std::str::FromStr;

@@ -116,13 +116,13 @@ pub struct Specification {
     /// The reaction to the loss of a node.
     pub on_node_loss: OnNodeLoss,
     /// The manifest of a worker names `on_node_loss: reschedule` itself, so a slot may start on another node without its host
-    /// folders and anonymous volumes. Requires cluster version 5.
+    /// folders and anonymous volumes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reschedule_with_data: bool,
     /// Time between the stop signal and SIGKILL.
     pub stop_grace: Span,
     /// The agent stops an instance after this time without contact to a control node. A replacement starts only when that stop is
-    /// certain. `None`: the instance continues to run. Requires cluster version 2.
+    /// certain. `None`: the instance continues to run.
     pub stop_on_disconnect: Option<Span>,
     /// The job creates a run at each of these times, and has no instances itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -142,7 +142,7 @@ pub struct Specification {
     /// Host names and ports that ingress nodes forward to the instances.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<RouteDefinition>,
-    /// The pace of rolling updates. With it, a worker also has them without health checks. Requires cluster version 5.
+    /// The pace of rolling updates. With it, a worker also has them without health checks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update: Option<UpdatePolicy>,
     /// Requires cluster version 5, unless it is the default.
@@ -167,7 +167,7 @@ pub struct Specification {
     /// The anonymous volumes of a slot survive updates.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_anonymous: bool,
-    /// A stable name answers with the addresses of the instances instead of the virtual IP. Requires cluster version 6.
+    /// A stable name answers with the addresses of the instances instead of the virtual IP.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub round_robin: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,4 +1,4 @@
-//! The manifest field `update`: how a new version of a worker replaces the old one. It requires cluster version 5.
+//! The manifest field `update`: how a new version of a worker replaces the old one.
 
 use std::fmt;
 use std::str::FromStr;

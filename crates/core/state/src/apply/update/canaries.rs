@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use ring_types::{CanaryPolicy, DeploymentId, Feature, Goal, Kind, NodeStatus, Timestamp};
+use ring_types::{CanaryPolicy, DeploymentId, Goal, Kind, Reason, Timestamp};
 
 use crate::apply::{CommandResult, EventSubject, Tx};
 use crate::commands::refusal::{name_of, reason};
 use crate::{
-    Canary, CanaryStep, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Node, RefusalReason, Reply,
+    Canary, CanaryStep, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, RefusalReason, Reply,
     RolloutPhase, Strategy, Table,
 };
 
@@ -40,10 +40,6 @@ impl Tx<'_> {
         let deployment = name_of(&child.spec);
         if !overlaps {
             return Err(reason!(CanaryCannotOverlap, deployment));
-        }
-        let is_too_old = |node: &&Arc<Node>| node.status != NodeStatus::Lost && !node.info.level.has(Feature::Canaries);
-        if let Some(node) = self.state.ingress_nodes().find(is_too_old).filter(|_| child.has_routes()) {
-            return Err(reason!(CanaryIngressTooOld, deployment, node = node.name));
         }
         self.edit_canary(child, Canary::default(), |progress_at| progress_at);
         let Some(canary) = self.state.deployment(child.id) else { return Ok(()) };
@@ -106,8 +102,12 @@ impl Tx<'_> {
             (CanaryStep::Promote, Some(ready_at)) if is_ready && duration.is_some_and(|duration| ready_at + duration <= at) => {
                 self.promote(&child, message);
             }
-            (CanaryStep::FailErrors, _) => return self.end_rollout(id, RolloutPhase::Failed, "canary_errors", message),
-            (CanaryStep::FailUnobserved, _) => return self.end_rollout(id, RolloutPhase::Failed, "canary_unobserved", message),
+            (CanaryStep::FailErrors, _) => {
+                return self.end_rollout(id, RolloutPhase::Failed, Some(Reason::CanaryErrors), message);
+            }
+            (CanaryStep::FailUnobserved, _) => {
+                return self.end_rollout(id, RolloutPhase::Failed, Some(Reason::CanaryUnobserved), message);
+            }
             (CanaryStep::Observe | CanaryStep::Interrupt | CanaryStep::Promote, _) => return false,
         }
         true

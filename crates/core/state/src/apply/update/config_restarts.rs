@@ -1,7 +1,7 @@
 //! Restarts the workers of a manifest whose mounts have `on_change: rollout` in the log entry of the apply. The reply then names
 //! the version with the new files, so a client waits for that one.
 
-use ring_types::{Feature, Kind, Name, Span, VolumeKind};
+use ring_types::{Kind, Name, Span, VolumeKind};
 
 use super::strategy::Pace;
 use crate::apply::{CommandResult, Tx};
@@ -28,7 +28,7 @@ impl Tx<'_> {
         deadline: Span,
     ) -> CommandResult {
         match applied {
-            Reply::Deployments(mut outcomes) if self.state.has(Feature::RestartInApply) => {
+            Reply::Deployments(mut outcomes) => {
                 for (request, outcome) in requests.iter().zip(&mut outcomes) {
                     *outcome = self.restart_kept(request, outcome.clone(), deadline)?;
                 }

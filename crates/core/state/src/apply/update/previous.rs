@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, Feature, Kind};
+use ring_types::{DeploymentId, Kind};
 
 use crate::apply::Tx;
 use crate::apply::amend::{differs_only_in_place, equal_apart_from_policies};
@@ -35,7 +35,7 @@ impl Deployment {
         if self.tested_predecessor().is_none() {
             self.previous = Some(self.with_digest(digest));
         }
-        self.untested = self.verdict.is_some() && self.spec.kind == Kind::Worker;
+        self.untested = self.spec.kind == Kind::Worker;
     }
 
     /// The record of this version for a successor that skips it.
@@ -48,7 +48,7 @@ impl Deployment {
     pub(in crate::apply) fn inherited_membership(&self, request: &ApplyDeployment) -> Membership {
         let own = &self.membership;
         let has_pins = !own.configs.is_empty() || !own.secrets.is_empty();
-        let is_restart = has_pins && differs_only_in_place(self, request, true);
+        let is_restart = has_pins && differs_only_in_place(self, request);
         let (configs, secrets) = if is_restart { (own.configs.clone(), own.secrets.clone()) } else { Default::default() };
         Membership { release: own.release.clone(), configs, secrets, ..Membership::default() }
     }
@@ -67,17 +67,15 @@ impl Tx<'_> {
     /// The previous version is the replaced one. If that one was never ready, or if only values changed that can change in place,
     /// it is the predecessor of the replaced one.
     pub(in crate::apply) fn history(&self, before: Option<&Deployment>, request: &ApplyDeployment) -> History {
-        let first =
-            History { untested: request.spec.kind == Kind::Worker && self.state.has(Feature::Verdicts), ..History::default() };
+        let first = History { untested: request.spec.kind == Kind::Worker, ..History::default() };
         // The registry password of a run is encrypted for the name of its schedule.
         let Some(before) = before.filter(|before| before.run.is_none()) else { return first };
-        let digest = before.image_digest.as_ref().or(before.restarted_digest.as_ref());
-        let digest = digest.filter(|_| self.state.has(Feature::RollbackDigest)).cloned();
-        if differs_only_in_place(before, request, self.state.supports_worker_recovery()) {
+        let digest = before.image_digest.as_ref().or(before.restarted_digest.as_ref()).cloned();
+        if differs_only_in_place(before, request) {
             let (previous, skipped) = (before.previous.clone(), before.skipped.clone());
             return History { previous, restarted_digest: digest, skipped, untested: before.untested };
         }
-        let is_requested = |previous: &PreviousVersion| equal_apart_from_policies(&previous.spec, &request.spec, true);
+        let is_requested = |previous: &PreviousVersion| equal_apart_from_policies(&previous.spec, &request.spec);
         if before.previous.as_deref().is_some_and(|previous| !previous.untested && is_requested(previous)) {
             // The new record returns to a version that has worked, so it counts as one also before it starts.
             return History { previous: Some(before.with_digest(digest)), ..History::default() };

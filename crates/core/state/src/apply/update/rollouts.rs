@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ring_types::{Condition, DataFormat, DeploymentId, DeploymentStatus, Feature, Goal, InstanceState, Kind, Specification};
+use ring_types::{Condition, DeploymentId, DeploymentStatus, Goal, InstanceState, Kind, Reason, Specification};
 
 use super::strategy::Pace;
 use crate::apply::deployments::ApplyOptions;
@@ -11,7 +11,7 @@ use crate::apply::{CommandResult, EventSubject, Tx};
 use crate::commands::refusal::{name_of, reason};
 use crate::{
     ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, RefusalReason,
-    ReplaceDeployment, Reply, RolloutPhase, Run, Strategy, Table, may_run, parent_replicas, released::texts as released_texts,
+    ReplaceDeployment, Reply, RolloutPhase, Run, Strategy, Table, may_run, parent_replicas,
 };
 
 impl Tx<'_> {
@@ -42,9 +42,6 @@ impl Tx<'_> {
     /// A job runs again only after it has ended, so that no attempt is interrupted.
     fn check_job_finished(&self, job: &Deployment) -> Result<(), RefusalReason> {
         let deployment = name_of(&job.spec);
-        if !self.state.supports_worker_recovery() {
-            return Err(reason!(JobRunsOnce, deployment));
-        }
         if !job.is_finished_job() {
             return Err(reason!(JobNotEnded, deployment));
         }
@@ -71,7 +68,7 @@ impl Tx<'_> {
         let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
         let registry_password = previous.registry_password.clone();
         let replicas = if current.spec.every_node { previous.spec.replicas } else { current.spec.replicas };
-        let spec = with_replicas(&previous.spec, replicas, self.state.cluster_version());
+        let spec = with_replicas(&previous.spec, replicas);
         let spec = self.state.with_current_backups(spec, Some(&current.spec));
         let successor = ApplyDeployment { registry_password, ..ApplyDeployment::new(request.successor, spec) };
         let outcome = self.replace_deployment(&current, &successor, Pace::Default, deadline);
@@ -87,7 +84,7 @@ impl Tx<'_> {
     fn check_no_failed_update(&self, current: &Deployment) -> Result<(), RefusalReason> {
         let mut versions = self.state.deployments_named(&current.spec.namespace, &current.spec.name);
         let failed = versions.find(|d| d.parent == Some(current.id) && d.has_failed_rollout() && !d.deleting);
-        match failed.filter(|_| self.state.has(Feature::NothingToUndo)) {
+        match failed {
             Some(failed) => Err(reason!(NothingToUndo, deployment = name_of(&current.spec), id = failed.id)),
             None => Ok(()),
         }
@@ -141,8 +138,8 @@ impl Tx<'_> {
         parent: &Arc<Deployment>,
         replicas: Option<u32>,
     ) -> DeploymentOutcome {
-        self.mark_deleting(child, &released_texts::deleted_after_cancellation(parent.id));
-        let message = released_texts::update_cancelled(child.id);
+        self.mark_deleting(child, &format!("its rolling update is called off; {} stays", parent.id));
+        let message = format!("the update to {} is called off", child.id);
         self.event(parent.id, EventLevel::Warning, EventKind::RolloutFailed, EventSubject::NONE, message);
         if let Some(replicas) = replicas {
             self.scale(parent, replicas);
@@ -158,7 +155,7 @@ impl Tx<'_> {
         for deployment in &failed {
             self.mark_deleting(deployment, "another version was applied");
         }
-        if !failed.is_empty() && self.state.has(Feature::Verdicts) {
+        if !failed.is_empty() {
             self.reset_dependents(spec);
         }
     }
@@ -166,16 +163,14 @@ impl Tx<'_> {
     /// Deletes the failed updates of workers whose manifest has returned to the version that runs. A wait for the name would
     /// otherwise report their failure. If this has cancelled the update of a stopped worker, that worker starts as after any apply.
     pub(in crate::apply) fn clear_reverted_updates(&mut self, requests: &[ApplyDeployment]) {
-        if self.state.has(Feature::NothingToUndo) {
-            for request in requests {
-                self.clear_failed_updates(&request.spec);
-                let current = self.state.deployment_named(&request.spec.namespace, &request.spec.name);
-                let worker = current.filter(|d| d.spec.kind == Kind::Worker && self.state.has(Feature::Verdicts));
-                if let Some(id) = worker.map(|worker| worker.id)
-                    && self.resume(id)
-                {
-                    self.reopen_verdict(id);
-                }
+        for request in requests {
+            self.clear_failed_updates(&request.spec);
+            let current = self.state.deployment_named(&request.spec.namespace, &request.spec.name);
+            let worker = current.filter(|d| d.spec.kind == Kind::Worker);
+            if let Some(id) = worker.map(|worker| worker.id)
+                && self.resume(id)
+            {
+                self.reopen_verdict(id);
             }
         }
     }
@@ -201,7 +196,13 @@ impl Tx<'_> {
         true
     }
 
-    pub(in crate::apply) fn end_rollout(&mut self, id: DeploymentId, phase: RolloutPhase, reason: &str, message: &str) -> bool {
+    pub(in crate::apply) fn end_rollout(
+        &mut self,
+        id: DeploymentId,
+        phase: RolloutPhase,
+        reason: Option<Reason>,
+        message: &str,
+    ) -> bool {
         let Some(child) = self.state.deployment(id).filter(|d| d.is_rolling_out()).cloned() else { return false };
         let Some(parent) = self.state.parent_of(&child).cloned() else { return false };
         match phase {
@@ -227,10 +228,10 @@ impl Tx<'_> {
         true
     }
 
-    fn fail_rollout(&mut self, child: &Arc<Deployment>, parent: &Arc<Deployment>, reason: &str, message: &str) {
+    fn fail_rollout(&mut self, child: &Arc<Deployment>, parent: &Arc<Deployment>, reason: Option<Reason>, message: &str) {
         self.edit_deployment(child, |d| {
             d.status = DeploymentStatus::Failed;
-            reason.clone_into(&mut d.reason);
+            d.reason = reason;
             message.clone_into(&mut d.message);
             d.conditions.clear();
             d.placement_failure = None;
@@ -347,10 +348,9 @@ pub(in crate::apply) fn check_not_scheduled(job: &Deployment) -> Result<(), Refu
 }
 
 /// The specification with this number of replicas, if that is valid.
-pub(in crate::apply) fn with_replicas(spec: &Arc<Specification>, replicas: u32, level: DataFormat) -> Arc<Specification> {
+pub(in crate::apply) fn with_replicas(spec: &Arc<Specification>, replicas: u32) -> Arc<Specification> {
     let scaled = Specification { replicas, ..Specification::clone(spec) };
-    // From cluster version 4 on, an accepted specification can violate an old rule of `validate`. So only additional violations
-    // count.
-    let allowed = if level.has(Feature::ToleratedViolations) { ring_types::validate(spec).len() } else { 0 };
+    // A stored specification can violate a rule of `validate`, so only additional violations count.
+    let allowed = ring_types::validate(spec).len();
     if !spec.every_node && ring_types::validate(&scaled).len() <= allowed { Arc::new(scaled) } else { spec.clone() }
 }

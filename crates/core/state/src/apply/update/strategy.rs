@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{Feature, Kind, NodeStatus, Specification, UpdateOrder};
+use ring_types::{Kind, Specification, UpdateOrder};
 
 use crate::apply::Tx;
 use crate::{ApplyDeployment, Deployment, Strategy};
@@ -28,7 +28,7 @@ impl Tx<'_> {
         pace: Pace,
     ) -> Option<Strategy> {
         let is_updating = current.id != base.id;
-        let serves = self.state.supports_worker_recovery() && self.state.has_running_instance(base);
+        let serves = self.state.has_running_instance(base);
         let active = is_updating || serves || !self.state.is_final(base);
         let restarts = !is_updating && self.inherited_volumes(base, request).0 == Some(base.volume_owner());
         // No instance serves yet, so the restart can wait until the old ones have stopped and have reported their volumes.
@@ -37,38 +37,28 @@ impl Tx<'_> {
         let stops_first = self.shares_slot_data(base, request) || self.is_asked_to_stop_first(&request.spec);
         let has_several = request.spec.every_node || (base.desired_replicas() > 1 && request.spec.wanted() > 1);
         let rolls = pace == Pace::OneByOne || !request.spec.health_checks.is_empty() || request.spec.update.is_some();
-        if may_roll && stops_first && has_several && self.agents_support_hold() {
+        if may_roll && stops_first && has_several {
             Some(Strategy::BySlot)
         } else if may_roll && rolls && !stops_first {
             Some(Strategy::StartFirst)
         } else {
-            self.can_prepare(current, base, &request.spec).then_some(Strategy::AtOnce)
+            self.can_prepare(base, &request.spec).then_some(Strategy::AtOnce)
         }
     }
 
     /// The new version can be prepared on its hosts while the old one runs.
-    fn can_prepare(&self, current: &Deployment, base: &Deployment, spec: &Specification) -> bool {
+    fn can_prepare(&self, base: &Deployment, spec: &Specification) -> bool {
         let workers = base.spec.kind == Kind::Worker && spec.kind == Kind::Worker;
-        let alone = current.id == base.id || current.has_strategy(Strategy::AtOnce) || self.state.has(Feature::LastGoodVersion);
-        self.state.supports_worker_recovery()
-            && workers
-            && spec.wanted() > 0
-            && ((alone && self.state.has_running_instance(base)) || self.may_return(base))
-            && self.agents_support_hold()
+        workers && spec.wanted() > 0 && (self.state.has_running_instance(base) || self.may_return(base))
     }
 
     /// Whether an open, failed or cancelled update can be the reason that this version lacks instances.
     fn may_return(&self, base: &Deployment) -> bool {
         let is_unfinished = |d: &Deployment| self.state.parent_of(d).is_some_and(|parent| parent.id == base.id);
         let has_begun = |d: &Deployment| self.state.instances_of(d.id).next().is_some();
-        self.state.has(Feature::LastGoodVersion)
-            && !base.stopped
+        !base.stopped
             && !self.state.is_final(base)
             && self.state.deployments_named(&base.spec.namespace, &base.spec.name).any(|d| is_unfinished(d) && has_begun(d))
-    }
-
-    fn agents_support_hold(&self) -> bool {
-        self.state.nodes().filter(|node| node.status != NodeStatus::Lost).all(|node| node.supports_hold())
     }
 
     /// Whether `update.order` forbids two instances in a slot. An interrupted update with this order keeps its slots until a

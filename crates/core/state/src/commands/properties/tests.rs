@@ -13,8 +13,8 @@ use super::*;
 use crate::{
     Action, ApiToken, AuditContext, AuditObject, AuditedCommand, Bootstrap, CaConfirm, CaPhase, CaStep, Config, CreateVolume,
     EnrolMember, EnrolNode, Entry, InstanceReport, JoinRole, JoinToken, NewCa, NewDataKey, NewIncarnation, NewWebhook,
-    NodeUpdate, PlacementNote, Rebalance, Rekey, ReleaseCommand, ReleaseTarget, ReplaceDeployment, Role, RolloutPhase,
-    SUPPORTED_VERSION, State, TokenRotation, UserUpdate,
+    NodeUpdate, PlacementNote, Rebalance, Rekey, ReleaseCommand, ReleaseTarget, ReplaceDeployment, Role, RolloutPhase, State,
+    TokenRotation, UserUpdate,
 };
 
 /// Most objects have this id.
@@ -39,7 +39,6 @@ fn bootstrap() -> Command {
         api_address: String::new(),
         admin: UserId(ID),
         admin_password_hash: String::new(),
-        level: SUPPORTED_VERSION,
     })
 }
 

@@ -234,8 +234,8 @@ reasons! {
         "cluster network: range: {range} overlaps {used} of node '{node}'; choose another range";
 
     // The ingress. An `index` is the position in the list of the manifest.
-    800 IngressAgentTooOld { node } Conflict
-        "node '{node}': ingress: the agent is too old or has not registered; start it with the current release";
+    800 IngressNodeJoining { node } Conflict
+        "node '{node}': ingress: the agent has not registered; start it, and try again";
     801 CertificateChanged { host } Stale "certificate '{host}' has changed; read it again";
     802 CertificateWithoutRoute { host } NotFound
         "certificate '{host}' not found: no route with TLS has this host; see `ring certificate list`";

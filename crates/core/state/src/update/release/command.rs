@@ -60,7 +60,7 @@ pub struct ApplyRelease {
     pub note: String,
     /// Deletes the deployments that have left the manifest, when the release has succeeded.
     pub prune: bool,
-    /// The release keeps the members that the manifest lacks. Requires cluster version 6.
+    /// The release keeps the members that the manifest lacks.
     pub partial: bool,
     /// This field and the next one are those of [`crate::Release`].
     pub files: Vec<String>,

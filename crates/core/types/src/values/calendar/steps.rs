@@ -37,7 +37,7 @@ impl Schedule {
     /// Adds the end to each step that has only a start: `5/15` becomes `5-59/15`, and `/15` becomes `*/15`. Returns `None` if
     /// there is no such step, so that other expressions keep their spelling.
     ///
-    /// [`Self::calendar`] does not read open steps, because a leader of an earlier release could not.
+    /// [`Self::calendar`] reads only closed steps.
     pub fn close_steps(cron: &str) -> Option<String> {
         let close =
             |(part, field): (&str, &CronField)| part.split(',').map(|item| field.close(item)).collect::<Vec<_>>().join(",");

@@ -1,6 +1,6 @@
 //! Lets a started job run to its end, and interrupts it for a user.
 
-use ring_types::{DeploymentId, Feature, Kind, Name};
+use ring_types::{DeploymentId, Kind, Name};
 
 use crate::apply::{EventSubject, Tx};
 use crate::{Deployment, EventKind, EventLevel};
@@ -8,8 +8,7 @@ use crate::{Deployment, EventKind, EventLevel};
 impl Tx<'_> {
     /// Protects the started attempts of a job that this entry deletes. `job` is its record before the deletion.
     pub(in crate::apply) fn let_job_finish(&mut self, job: &Deployment) {
-        let is_protected = job.membership.release.is_some() || self.state.has(Feature::JobsRunToEnd);
-        if job.spec.kind == Kind::Job && is_protected && !job.deleting && !job.stopped && self.state.startable_count(job.id) > 0 {
+        if job.spec.kind == Kind::Job && !job.deleting && !job.stopped && self.state.startable_count(job.id) > 0 {
             self.edit_membership(job.id, |membership| membership.runs_to_end = true);
             let message =
                 format!("started attempts run to their end; to interrupt them, run `ring deployment delete {}`", job.id);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, Feature, Kind, Name, OnReleaseFailure, ReleaseStatus, Span, Specification};
+use ring_types::{DeploymentId, Kind, Name, OnReleaseFailure, ReleaseStatus, Span, Specification};
 
 use super::members::{AppliedMembers, WantedMember};
 use crate::apply::Tx;
@@ -147,7 +147,7 @@ impl Tx<'_> {
         let replicas_before =
             worker.filter(|worker| !worker.spec.every_node).map(|worker| self.state.confirmed_replicas(&target.name, worker));
         let spec = match replicas_before {
-            Some(replicas) => with_replicas(&member.spec, replicas, self.state.cluster_version()),
+            Some(replicas) => with_replicas(&member.spec, replicas),
             None => member.spec.clone(),
         };
         let spec = self.state.with_current_backups(spec, current.map(|current| &*current.spec));
@@ -161,15 +161,14 @@ impl Tx<'_> {
     fn stopped_version(&self, target: &Release, wanted: &WantedMember) -> Option<DeploymentId> {
         let current = self.state.deployment_named(&target.namespace, &wanted.request.spec.name)?;
         let is_stopped = current.stopped && current.spec.kind == Kind::Worker;
-        let is_wanted = || {
-            differs_only_in_place(current, &wanted.request, true) && wanted.has_contents_of(self.state, current, &target.configs)
-        };
+        let is_wanted =
+            || differs_only_in_place(current, &wanted.request) && wanted.has_contents_of(self.state, current, &target.configs);
         (is_stopped && is_wanted()).then_some(current.id)
     }
 
     /// Gives a stopped worker the settings that change in place, such as its restart policy. None if it has them already.
     fn restore_policies(&mut self, id: DeploymentId, spec: &Specification) -> Option<DeploymentOutcome> {
-        let stopped = self.state.deployment(id).filter(|_| self.state.has(Feature::WatchedReleases))?.clone();
+        let stopped = self.state.deployment(id)?.clone();
         self.set_policies(&stopped, spec).then_some(DeploymentOutcome { id, outcome: DeploymentChange::Scaled })
     }
 
