@@ -9,7 +9,7 @@ use utoipa::{PartialSchema, ToSchema};
 use crate::ingress::RouteProtocol;
 use crate::{
     BackupMode, CheckAction, Condition, Constraint, Cpu, DependencyCondition, DeploymentStatus, EnvValue, IndexStatus,
-    InstanceState, Kind, Memory, Name, NetworkMode, NodeStatus, OnNodeLoss, Overlap, Permission, Protocol, PullPolicy,
+    InstanceState, Kind, Memory, Name, NetworkMode, NodeStatus, OnNodeLoss, Overlap, Permission, Protocol, PullPolicy, Reason,
     RuntimeKind, SecurityLevel, Span, Spread, StopCause, Timestamp, TransferKind, TransferPhase, VolumeDriver, VolumeKind,
 };
 
@@ -95,6 +95,7 @@ word_schemas!(
     Permission,
     Protocol,
     PullPolicy,
+    Reason,
     RouteProtocol,
     RuntimeKind,
     SecurityLevel,

@@ -65,19 +65,18 @@ pub struct NodeInfo {
     pub hostname: String,
     /// The address of the host for other hosts. Empty if it is unknown.
     pub address: String,
-    /// The newest cluster version that the agent supports. A value above 1 is stored from cluster version 2 on.
-    #[serde(default)]
-    pub level: DataFormat,
-    /// Ids of the GPUs of the host. Requires cluster version 4.
+    /// The format of the program of the agent.
+    pub format: DataFormat,
+    /// Ids of the GPUs of the host.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gpus: Vec<String>,
-    /// The part of the node in the cluster network. None for older agents. Requires cluster version 4.
+    /// The part of the node in the cluster network. None for older agents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<Box<NodeNetwork>>,
-    /// A disk of the node is almost full. Requires cluster version 5.
+    /// A disk of the node is almost full.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disk_pressure: bool,
-    /// The highest number of instances on the node. Requires cluster version 6.
+    /// The highest number of instances on the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_instances: Option<u32>,
 }
