@@ -249,11 +249,8 @@ pub struct HostInstall {
     /// be repeated
     #[arg(long = "api-name", value_name = "NAME")]
     pub api_names: Vec<String>,
-    /// Keep the cluster version until `ring host upgrade` has finished, so that this control node can still return
-    #[arg(long)]
-    pub hold_version: bool,
     /// Return to the program and the units from before the last installation
-    #[arg(long, conflicts_with_all = ["install_docker", "api_names", "hold_version"])]
+    #[arg(long, conflicts_with_all = ["install_docker", "api_names"])]
     pub undo: bool,
     /// Omit the messages about successful steps
     #[arg(long)]

@@ -5,11 +5,9 @@ use std::time::Duration;
 
 use ring_proto::Wire;
 use ring_proto::agent::v1::Hello;
-use ring_state::{
-    AgentRun, Command, HostCommand, HostFingerprint, KeyDigest, Node, Refusal, RefusalCode, Registration, Reply, State, limits,
-};
+use ring_state::{AgentRun, Command, HostCommand, HostFingerprint, KeyDigest, Refusal, RefusalCode, Registration, Reply, limits};
 use ring_store::Store;
-use ring_types::{DataFormat, Epoch, Feature, NodeId, NodeInfo, NodeStatus, RequestId, Revision, Span};
+use ring_types::{Epoch, NodeId, NodeInfo, NodeStatus, RequestId, Revision, Span};
 
 use super::session_context::SessionContext;
 use super::session_end::SessionEnd;
@@ -46,39 +44,16 @@ impl Applicant {
         Ok(Self { caller, run, fingerprint, earlier_runs })
     }
 
-    /// Returns the registration in the form that the cluster version supports.
-    fn command(&self, version: DataFormat, info: NodeInfo) -> Command {
-        let Self { caller: Caller { node, key, .. }, run, fingerprint, earlier_runs } = self.clone();
-        if !version.has(Feature::NodeHosts) {
-            return Command::RegisterNode { node, boot: run, info };
-        }
-        Command::Host(HostCommand::Register(Box::new(Registration { node, run, info, key, fingerprint, earlier_runs })))
-    }
-
-    /// Whether the state can store the fingerprint of this run, and does not have it. The cluster version can rise in a session.
-    pub(super) fn is_unrecorded(&self, state: &State) -> bool {
-        let lacks_host = |node: &Node| node.boot == self.run && node.host.fingerprint.is_none();
-        state.has(Feature::NodeHosts)
-            && self.fingerprint.is_some()
-            && state.node(self.caller.node).is_some_and(|node| lacks_host(node))
-    }
-
     /// Returns the command for changed node information. A late one of an ended session must not register its run again.
-    pub(super) fn update(&self, state: &State, info: NodeInfo) -> Command {
-        if self.is_unrecorded(state) {
-            return self.command(state.cluster_version(), info);
-        }
+    pub(super) fn update(&self, info: NodeInfo) -> Command {
         Command::RegisterNode { node: self.caller.node, boot: self.run, info }
     }
 
     /// Commits a registration. Returns the epoch and the index of the log entry.
-    pub(super) async fn register(
-        &self,
-        context: &SessionContext,
-        version: DataFormat,
-        info: NodeInfo,
-    ) -> Result<(Epoch, Revision), SessionEnd> {
-        let command = self.command(version, info);
+    pub(super) async fn register(&self, context: &SessionContext, info: NodeInfo) -> Result<(Epoch, Revision), SessionEnd> {
+        let Self { caller: Caller { node, key, .. }, run, fingerprint, earlier_runs } = self.clone();
+        let registration = Registration { node, run, info, key, fingerprint, earlier_runs };
+        let command = Command::Host(HostCommand::Register(Box::new(registration)));
         let done = context.store.propose(RequestId::NONE, command).await.map_err(|e| SessionEnd::goodbye(e.to_string()))?;
         match done.reply {
             Reply::Epoch(epoch) => Ok((epoch, done.revision)),
@@ -121,9 +96,7 @@ pub async fn note_copy(store: &Store, node: NodeId, source: IpAddr) {
         return;
     }
     tracing::warn!(%node, "rejected the host at {address}: it has a copy of the data directory of this node");
-    if state.has(Feature::NodeHosts)
-        && let Err(error) = store.propose(RequestId::NONE, Command::Host(HostCommand::NoteCopy { node, address })).await
-    {
+    if let Err(error) = store.propose(RequestId::NONE, Command::Host(HostCommand::NoteCopy { node, address })).await {
         tracing::warn!(%node, "could not record the rejected copy: {error}");
     }
 }

@@ -136,7 +136,7 @@ impl AgentClient {
         }
     }
 
-    /// Tests the paths of the traffic of instances on a node. An older agent tests none of them.
+    /// Tests the paths of the traffic of instances on a node.
     ///
     /// # Errors
     /// [`AgentRequestError`] when the node cannot be reached or has no network process.
@@ -145,9 +145,7 @@ impl AgentClient {
             Ok(answer::About::Paths(paths)) => {
                 paths.results.into_iter().map(|result| PathResult::from_wire(result).map_err(|_| unexpected_answer())).collect()
             }
-            Ok(_) | Err(AgentRequestError::NotFound) => {
-                Ok(PathResult::all_untested("the agent, or the control node with its session, is too old; upgrade it"))
-            }
+            Ok(_) | Err(AgentRequestError::NotFound) => Err(unexpected_answer()),
             Err(error) => Err(error),
         }
     }
@@ -167,7 +165,7 @@ impl AgentClient {
     /// Returns all values of a node for one scrape.
     ///
     /// # Errors
-    /// [`AgentRequestError`] when the node cannot be reached or its agent is too old.
+    /// [`AgentRequestError`] when the node cannot be reached.
     pub async fn metrics(&self, node: NodeId, request: Metrics) -> Result<NodeMetrics, AgentRequestError> {
         match self.ask(node, String::new(), About::Metrics(request)).await {
             Ok(answer::About::Metrics(values)) => Ok(values),
@@ -179,7 +177,7 @@ impl AgentClient {
     /// Returns the usage of a host in the last hour.
     ///
     /// # Errors
-    /// [`AgentRequestError`] when the node cannot be reached or its agent is too old.
+    /// [`AgentRequestError`] when the node cannot be reached.
     pub async fn host_history(&self, node: NodeId) -> Result<HostUsage, AgentRequestError> {
         match self.ask(node, String::new(), About::HostHistory(HostHistory {})).await {
             Ok(answer::About::HostHistory(values)) => Ok(values),
@@ -191,7 +189,7 @@ impl AgentClient {
     /// Returns the size and free space of the disks of a host.
     ///
     /// # Errors
-    /// [`AgentRequestError`] when the node cannot be reached or its agent is too old.
+    /// [`AgentRequestError`] when the node cannot be reached.
     pub async fn disks(&self, node: NodeId) -> Result<Vec<Disk>, AgentRequestError> {
         match self.ask(node, String::new(), About::Disks(Disks {})).await {
             Ok(answer::About::Disks(list)) => Ok(list.disks),
@@ -203,7 +201,7 @@ impl AgentClient {
     /// Starts or follows a clean-up of unused images, and returns its result so far.
     ///
     /// # Errors
-    /// [`AgentRequestError`] when the node cannot be reached or its agent is too old.
+    /// [`AgentRequestError`] when the node cannot be reached.
     pub async fn prune_images(&self, node: NodeId, request: PruneImages) -> Result<PruneProgress, AgentRequestError> {
         match self.ask(node, String::new(), About::PruneImages(request)).await {
             Ok(answer::About::PruneImages(progress)) => Ok(progress),
@@ -215,7 +213,7 @@ impl AgentClient {
     /// Starts a search in the output of a node, and returns its first page.
     ///
     /// # Errors
-    /// [`AgentRequestError`] when the node cannot be reached, is too old, or runs too many searches.
+    /// [`AgentRequestError`] when the node cannot be reached or runs too many searches.
     pub async fn search_logs(&self, node: NodeId, search: LogSearch) -> Result<LogPage, AgentRequestError> {
         self.log_page(node, About::SearchLogs(search)).await
     }
@@ -237,7 +235,7 @@ impl AgentClient {
     async fn log_page(&self, node: NodeId, about: About) -> Result<LogPage, AgentRequestError> {
         match self.ask(node, String::new(), about).await {
             Ok(answer::About::LogPage(page)) => Ok(page),
-            Ok(_) | Err(AgentRequestError::NotFound) => Err(too_old()),
+            Ok(_) | Err(AgentRequestError::NotFound) => Err(unexpected_answer()),
             Err(error) => Err(error),
         }
     }
@@ -245,11 +243,11 @@ impl AgentClient {
     /// Deletes archived output on a node.
     ///
     /// # Errors
-    /// [`AgentRequestError`] when the node cannot be reached, is too old, or could not delete all files.
+    /// [`AgentRequestError`] when the node cannot be reached or could not delete all files.
     pub async fn delete_logs(&self, node: NodeId, selection: LogSelection) -> Result<LogsDeleted, AgentRequestError> {
         match self.ask(node, String::new(), About::DeleteLogs(selection)).await {
             Ok(answer::About::LogsDeleted(deleted)) => Ok(deleted),
-            Ok(_) | Err(AgentRequestError::NotFound) => Err(too_old()),
+            Ok(_) | Err(AgentRequestError::NotFound) => Err(unexpected_answer()),
             Err(error) => Err(error),
         }
     }
@@ -257,11 +255,11 @@ impl AgentClient {
     /// Returns the past usage of a host or of its instances.
     ///
     /// # Errors
-    /// [`AgentRequestError`] when the node cannot be reached or is too old.
+    /// [`AgentRequestError`] when the node cannot be reached.
     pub async fn usage(&self, node: NodeId, query: UsageQuery) -> Result<UsageRecord, AgentRequestError> {
         match self.ask(node, String::new(), About::Usage(query)).await {
             Ok(answer::About::Usage(record)) => Ok(record),
-            Ok(_) | Err(AgentRequestError::NotFound) => Err(too_old()),
+            Ok(_) | Err(AgentRequestError::NotFound) => Err(unexpected_answer()),
             Err(error) => Err(error),
         }
     }
@@ -269,11 +267,11 @@ impl AgentClient {
     /// Searches the access log of an ingress node.
     ///
     /// # Errors
-    /// [`AgentRequestError`] when the node cannot be reached, is too old, or has no access log.
+    /// [`AgentRequestError`] when the node cannot be reached or has no access log.
     pub async fn requests(&self, node: NodeId, search: RequestSearch) -> Result<FoundRequests, AgentRequestError> {
         match self.ask(node, String::new(), About::Requests(search)).await {
             Ok(answer::About::Requests(found)) => Ok(found),
-            Ok(_) | Err(AgentRequestError::NotFound) => Err(too_old()),
+            Ok(_) | Err(AgentRequestError::NotFound) => Err(unexpected_answer()),
             Err(error) => Err(error),
         }
     }
@@ -302,10 +300,5 @@ impl AgentClient {
 }
 
 fn unexpected_answer() -> AgentRequestError {
-    AgentRequestError::Refused("the answer does not match the request; the agent runs an incompatible release".to_owned())
-}
-
-/// A control node drops the content of a request that it does not know. So the agent answers as if it were too old itself.
-fn too_old() -> AgentRequestError {
-    AgentRequestError::Refused("its agent, or the control node with its session, is too old; upgrade it".to_owned())
+    AgentRequestError::Refused("the answer does not match the request".to_owned())
 }

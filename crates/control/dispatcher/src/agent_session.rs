@@ -11,7 +11,7 @@ use ring_proto::agent::v1::{
     AgentMessage, Authorities, ControlMessage, ControlNodes, Heartbeat, HeartbeatReply, Hello, Welcome, agent_message,
 };
 use ring_state::{RowKey, State};
-use ring_types::{ClusterIncarnation, DataFormat, Epoch, Feature, NodeId, NodeInfo, RequestId};
+use ring_types::{ClusterIncarnation, DataFormat, Epoch, NodeId, NodeInfo, RequestId};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tonic::Streaming;
@@ -20,7 +20,6 @@ use super::admission::{Applicant, Caller};
 use super::assignments::AssignmentSet;
 use super::change_notifier::{ChangeSet, Subscription, Topic};
 use super::claim_window::{Ticket, TicketRequest};
-use super::released::downgrade_node_info;
 use super::session_context::SessionContext;
 use super::session_registry::{AgentSender, SessionGuard, SessionItem};
 use super::{claims, control_addresses, drain_on_stop, ingress, log_search, network};
@@ -37,8 +36,8 @@ const MAX_PENDING: usize = 64;
 
 /// One agent session.
 pub(super) struct AgentSession {
-    context: Arc<SessionContext>,
-    node: NodeId,
+    pub(super) context: Arc<SessionContext>,
+    pub(super) node: NodeId,
     caller: Caller,
     out: AgentSender,
 }
@@ -47,8 +46,6 @@ pub(super) struct AgentSession {
 struct Registration {
     epoch: Epoch,
     applicant: Applicant,
-    /// The newest cluster version that the agent supports.
-    level: DataFormat,
     guard: SessionGuard,
     claims: mpsc::Sender<(ring_proto::agent::v1::ClaimRequest, Option<Ticket>)>,
     reports: mpsc::Sender<ring_proto::agent::v1::ReportRequest>,
@@ -79,27 +76,28 @@ impl AgentSession {
         }
         let applicant = Applicant::read(self.caller, &hello)?;
         let info = parse_info(hello.info, self.caller.source)?;
-        let (level, reads_views) = (info.level, info.network.is_some());
+        let format = info.format;
+        let reads_views = info.network.is_some();
         let turn = tokio::time::timeout(TURN_TIMEOUT, self.context.registrations.acquire()).await;
         let turn = turn.map_err(|_| SessionEnd::goodbye("this control node is busy with other new sessions"))?;
-        let version = self.context.store.local_state().cluster_version();
-        let (epoch, revision) = applicant.register(&self.context, version, downgrade_node_info(version, info)).await?;
+        let (epoch, revision) = applicant.register(&self.context, info).await?;
         let stopping = || SessionEnd::goodbye("this control node is stopping");
         crate::wait_applied(&self.context.store, revision).await.ok_or_else(stopping)?;
         self.context.heartbeats.record(self.node, epoch, Vec::new(), None);
+        if format != DataFormat::CURRENT {
+            drop(turn);
+            return self.run_paused(incoming, epoch, format).await;
+        }
         let changes = self.context.notifier.subscribe([Topic::Cluster, Topic::Node(self.node)]);
         let sent = self.send_initial_state(epoch).await?;
         drop(turn);
         tracing::info!(node = %self.node, epoch = epoch.0, "the agent's session is open");
         let mut workers = JoinSet::new();
-        let registered = self.spawn_workers((epoch, applicant, level), &mut workers);
-        self.record_agent(&self.context.store.local_state(), &registered)?;
+        let registered = self.spawn_workers(epoch, applicant, &mut workers);
         if reads_views {
             workers.spawn(network::send_views(self.context.clone(), self.node, self.out.clone()));
         }
-        if level.has(Feature::Ingress) {
-            workers.spawn(ingress::send_views(self.context.clone(), self.node, self.out.clone()));
-        }
+        workers.spawn(ingress::send_views(self.context.clone(), self.node, self.out.clone()));
         self.event_loop(incoming, changes, sent, registered).await
     }
 
@@ -130,13 +128,13 @@ impl AgentSession {
         }
     }
 
-    fn welcome(&self, state: &State, epoch: Epoch) -> Welcome {
+    pub(super) fn welcome(&self, state: &State, epoch: Epoch) -> Welcome {
         Welcome {
             epoch: epoch.0,
             heartbeat_interval_ms: HEARTBEAT_INTERVAL.as_millis() as u64,
             control_addresses: control_addresses(state),
             generation: state.incarnation().0,
-            level: state.cluster_version().0,
+            format: DataFormat::CURRENT.0,
             node_name: state.node(self.node).map(|n| n.name.to_string()).unwrap_or_default(),
             may_have_leftovers: state.incarnation() != ClusterIncarnation::FIRST
                 || state.node(self.node).is_some_and(|node| node.host.ledger_since > Epoch(0)),
@@ -145,11 +143,7 @@ impl AgentSession {
 
     /// Starts tasks that commit claims, reports and changes of the host, each in the order of arrival. All end with the
     /// session.
-    fn spawn_workers(
-        &self,
-        (epoch, applicant, level): (Epoch, Applicant, DataFormat),
-        workers: &mut JoinSet<()>,
-    ) -> Registration {
+    fn spawn_workers(&self, epoch: Epoch, applicant: Applicant, workers: &mut JoinSet<()>) -> Registration {
         let claims = self.spawn_replier(workers, |context, node, (request, ticket)| async move {
             let reply = claims::claim(&context, node, &request).await;
             drop(ticket);
@@ -165,15 +159,14 @@ impl AgentSession {
         let (store, node, registered) = (self.context.store.clone(), self.node, applicant.clone());
         workers.spawn(async move {
             while let Some(info) = info_queue.recv().await {
-                let info = downgrade_node_info(store.local_state().cluster_version(), info);
-                let command = registered.update(&store.local_state(), info);
+                let command = registered.update(info);
                 if let Err(error) = store.propose(RequestId::NONE, command).await {
                     tracing::warn!(%node, "could not record a change of the host: {error}");
                 }
             }
         });
         let guard = self.context.sessions.register(node, self.out.clone());
-        Registration { epoch, applicant, level, guard, claims, reports, infos, leaves }
+        Registration { epoch, applicant, guard, claims, reports, infos, leaves }
     }
 
     /// Starts a task that answers requests of one kind in the order of arrival.
@@ -206,14 +199,7 @@ impl AgentSession {
         registered: Registration,
     ) -> Result<SessionEnd, SessionEnd> {
         let context = &self.context;
-        let isolated = async {
-            // An older agent would count each answered heartbeat as a contact with the cluster.
-            if registered.level.has(Feature::SessionAdmission) {
-                context.heartbeats.wait_cut_off().await;
-            } else {
-                context.heartbeats.wait_leader_lost().await;
-            }
-        };
+        let isolated = context.heartbeats.wait_cut_off();
         let stopping = context.stop.cancelled();
         tokio::pin!(isolated, stopping);
         let (mut ticket_request, mut ticket) = (TicketRequest::default(), None);
@@ -255,9 +241,6 @@ impl AgentSession {
         if concerns(|key| matches!(key, RowKey::Member(_))) {
             self.send_control_nodes(&state).await?;
         }
-        if concerns(|key| matches!(key, RowKey::Level)) {
-            self.announce_version(&state, registered).await?;
-        }
         if concerns(affects_trust) {
             self.send_authorities(&state, &mut sent.authorities).await?;
         }
@@ -275,22 +258,6 @@ impl AgentSession {
             tokio::spawn(confirmation);
         }
         Ok(())
-    }
-
-    /// Sends the new cluster version to the agent.
-    async fn announce_version(&self, state: &State, registered: &Registration) -> Result<(), SessionEnd> {
-        self.send(Message::Welcome(self.welcome(state, registered.epoch))).await?;
-        self.record_agent(state, registered)
-    }
-
-    /// Records the version and the host of the agent, if the cluster version did not support them at the registration.
-    fn record_agent(&self, state: &State, registered: &Registration) -> Result<(), SessionEnd> {
-        let Some(node) = state.node(self.node) else { return Ok(()) };
-        let has_level = !state.has(Feature::AgentVersion) || node.info.level >= registered.level;
-        if has_level && !registered.applicant.is_unrecorded(state) {
-            return Ok(());
-        }
-        enqueue(&registered.infos, NodeInfo { level: registered.level, ..node.info.clone() })
     }
 
     /// Sends the addresses of the control nodes. The agent needs them when this control node fails.
@@ -312,7 +279,7 @@ impl AgentSession {
 
     /// Ends the session if the node was removed, became lost or has a new registration. The cluster ignores messages of the
     /// old one.
-    fn check_node_active(&self, state: &State, epoch: Epoch) -> Result<(), SessionEnd> {
+    pub(super) fn check_node_active(&self, state: &State, epoch: Epoch) -> Result<(), SessionEnd> {
         match state.node(self.node) {
             None => Err(SessionEnd::removed()),
             Some(node) if node.epoch != epoch => Err(SessionEnd::goodbye("this node was declared lost, or registered elsewhere")),
@@ -345,7 +312,6 @@ impl AgentSession {
                 Ok(())
             }
             Some(Incoming::ExecOutput(output)) => {
-                // An output without an event comes from a newer release.
                 output
                     .event
                     .into_iter()
@@ -361,12 +327,11 @@ impl AgentSession {
                 Ok(())
             }
             Some(Incoming::Hello(_)) => Err(SessionEnd::goodbye("a second hello on one session")),
-            // A message without content comes from a newer release and is ignored.
             None => Ok(()),
         }
     }
 
-    async fn send(&self, content: Message) -> Result<(), SessionEnd> {
+    pub(super) async fn send(&self, content: Message) -> Result<(), SessionEnd> {
         let sent = tokio::time::timeout(SEND_TIMEOUT, self.out.send(Ok(message(content)))).await;
         sent.map_err(|_| SessionEnd::Closed)?.map_err(|_| SessionEnd::Closed)
     }
@@ -388,24 +353,4 @@ fn parse_info(info: Option<ring_proto::state::v1::NodeInfo>, source: IpAddr) -> 
         network::normalize(reported, source);
     }
     Ok(info)
-}
-
-#[cfg(test)]
-mod tests {
-    use ring_state::Command;
-
-    use super::*;
-    use crate::fixtures::NODE;
-
-    #[test]
-    fn a_node_with_gpus_and_a_network_can_register_at_each_cluster_version() {
-        let full =
-            NodeInfo { level: DataFormat(4), gpus: vec!["0".to_owned()], network: Some(Box::default()), ..NodeInfo::default() };
-        for version in (1..=4).map(DataFormat) {
-            let info = downgrade_node_info(version, full.clone());
-            assert_eq!(info == full, version == DataFormat(4));
-            let command = Command::RegisterNode { node: NODE, boot: RequestId::NONE, info };
-            assert!(command.required_version() <= version, "version {version}");
-        }
-    }
 }

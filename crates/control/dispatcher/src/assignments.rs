@@ -42,7 +42,7 @@ impl AssignmentSet {
 
     /// Returns the anonymous volumes that the node has to keep, unless it has this list already.
     fn changed_volumes(&mut self, state: &State) -> Option<KeptVolumes> {
-        let names = state.protects_data().then(|| state.kept_volumes(self.node).into_iter().map(str::to_owned).collect())?;
+        let names = state.kept_volumes(self.node).into_iter().map(str::to_owned).collect();
         let current = KeptVolumes { names };
         (self.kept_volumes.as_ref() != Some(&current)).then(|| self.kept_volumes.insert(current).clone())
     }

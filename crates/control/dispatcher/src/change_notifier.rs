@@ -24,7 +24,7 @@ const FULL_PLAN: usize = 400;
 /// The rows that a subscriber follows.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Topic {
-    /// Control nodes, the cluster version, certificate authorities, and deletions of namespaces.
+    /// Control nodes, certificate authorities, and deletions of namespaces.
     Cluster,
     /// The views of the cluster network. Each change is reported as the row of the cluster.
     Network,
@@ -215,7 +215,7 @@ impl Inner {
             }
             RowKey::Token(id) => self.notify(Topic::Token(*id), key),
             RowKey::User(id) => self.notify(Topic::User(*id), key),
-            RowKey::Member(_) | RowKey::Level => self.notify(Topic::Cluster, key),
+            RowKey::Member(_) => self.notify(Topic::Cluster, key),
             key if affects_trust(key) => self.notify(Topic::Cluster, key),
             _ => {}
         }

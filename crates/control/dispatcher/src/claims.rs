@@ -5,10 +5,9 @@ use std::time::Instant;
 use ring_proto::Wire;
 use ring_proto::agent::v1::{ClaimReply, ClaimRequest, ClaimResult, ReportReply, ReportRequest};
 use ring_state::{ClaimOutcome, Command, InstanceReport, Reply, State};
-use ring_types::{Epoch, Feature, InstanceId, NodeId, RequestId};
+use ring_types::{Epoch, InstanceId, NodeId, RequestId};
 
 use super::provision;
-use super::released::downgrade_report;
 use super::session_context::SessionContext;
 use crate::applied::wait_applied;
 
@@ -65,14 +64,9 @@ pub(super) async fn report(context: &SessionContext, (node, epoch): (NodeId, Epo
     let (sequence, mut refused) = (request.sequence, String::new());
     let error = match parse_reports(request) {
         Ok(mut reports) => {
-            let level = context.store.local_state().cluster_version();
-            for report in &mut reports {
-                downgrade_report(level, report);
-            }
             if drop_foreign_reports(context, node, &mut reports) {
                 FOREIGN_REPORT.clone_into(&mut refused);
             }
-            let epoch = level.has(Feature::ReportEpoch).then_some(epoch);
             commit(context, node, epoch, reports).await.err().unwrap_or_default()
         }
         Err(why) => why,
@@ -100,16 +94,11 @@ fn drop_foreign_reports(context: &SessionContext, node: NodeId, reports: &mut Ve
     true
 }
 
-async fn commit(
-    context: &SessionContext,
-    node: NodeId,
-    epoch: Option<Epoch>,
-    reports: Vec<InstanceReport>,
-) -> Result<(), String> {
+async fn commit(context: &SessionContext, node: NodeId, epoch: Epoch, reports: Vec<InstanceReport>) -> Result<(), String> {
     if reports.is_empty() {
         return Ok(());
     }
-    let command = Command::Report { node, epoch, reports };
+    let command = Command::Report { node, epoch: Some(epoch), reports };
     let done = context.store.propose(RequestId::NONE, command).await.map_err(|e| e.to_string())?;
     match done.reply {
         Reply::Refused(refusal) => Err(refusal.to_string()),

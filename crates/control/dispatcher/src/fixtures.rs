@@ -45,7 +45,6 @@ pub(crate) fn cluster_with(change: impl FnOnce(&mut Specification)) -> State {
         api_address: String::new(),
         admin: UserId(Uuid::from_u128(4)),
         admin_password_hash: String::new(),
-        level: ring_state::SUPPORTED_VERSION,
     };
     run(&mut state, Command::Bootstrap(bootstrap));
     let enrol = EnrolNode { token: None, node: NODE, name: name("n"), member: None, labels: BTreeMap::new() };

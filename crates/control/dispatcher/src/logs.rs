@@ -13,8 +13,7 @@ use super::session_locator::SessionLocator;
 use super::session_registry::{SessionError, SessionItem, StreamGuard};
 use super::{Peers, SessionRegistry};
 
-/// Number of batches that an agent may send before an acknowledgement. A batch has about 64 KiB, or up to 1 MiB from older
-/// agents.
+/// Number of batches that an agent may send before an acknowledgement. A batch has about 64 KiB.
 const WINDOW: u32 = 16;
 /// Number of received batches after which the reader acknowledges them.
 const ACK_INTERVAL: u32 = 4;

@@ -12,8 +12,6 @@ use tonic::Status;
 
 use ring_ca::ids;
 
-use crate::{PasswordError, confirm_password};
-
 /// Sets the password from the request and ends the login sessions of the user. `by` is the control node whose certificate the
 /// caller has.
 pub(super) async fn reset_password(
@@ -37,17 +35,13 @@ pub(super) async fn reset_password(
         revoke_tokens: false,
         expected_version: None,
     };
-    let audited = AuditedCommand { note: note(&state, store, by, from), command: Box::new(Command::UpdateUser(update.clone())) };
+    let audited = AuditedCommand { note: note(&state, store, by, from), command: Box::new(Command::UpdateUser(update)) };
     let done = store.propose(ids::random_request_id(), Command::Audited(Box::new(audited))).await;
     let done = done.map_err(|error| Status::unavailable(error.to_string()))?;
     if let Reply::Refused(refusal) = &done.reply {
         return Err(Status::failed_precondition(refusal.to_string()));
     }
-    match confirm_password(store, &state, &update, &done).await {
-        Ok(()) => Ok(ResetPasswordReply {}),
-        Err(error @ PasswordError::Overtaken) => Err(Status::aborted(error.to_string())),
-        Err(error) => Err(Status::unavailable(error.to_string())),
-    }
+    Ok(ResetPasswordReply {})
 }
 
 /// The audit log names the host instead of a user. User names have no spaces, so the entry is unambiguous.

@@ -20,8 +20,8 @@ const MAX_LOGGED: usize = 1_000;
 
 /// Metadata key with the id of a removed member. Only the rejection of a removed member contains it.
 const REMOVED_MEMBER_KEY: &str = "ring-removed-member";
-/// Metadata key with the current cluster incarnation, if the member belongs to an earlier one. Released programs use
-/// this key, so its text stays.
+/// Metadata key with the current cluster incarnation, if the member belongs to an earlier one. A removed member can have
+/// any data format, so the text stays.
 const INCARNATION_KEY: &str = "ring-begun-anew";
 
 /// Authorises callers of the cluster port.

@@ -144,7 +144,7 @@ fn config(state: &State, deployment: &Deployment, mount: &MountSpec, at: impl Fn
     Ok(MountedFile { destination: mount.destination.clone(), content: content.to_vec(), secret: false })
 }
 
-/// Returns the ids of local volumes whose data is stored by id. An old agent would use another directory, so its claim fails.
+/// Returns the ids of local volumes whose data is stored by id.
 fn volume_ids(state: &State, instance: &Instance, spec: &Specification) -> Result<BTreeMap<String, String>, String> {
     // Without an id, the agent would create an empty volume under the name.
     let mut own = state.slot_mounts(spec, instance.slot).filter(|(mount, _)| mount.per_replica);
@@ -156,15 +156,7 @@ fn volume_ids(state: &State, instance: &Instance, spec: &Specification) -> Resul
     }
     let by_id = state.slot_mounts(spec, instance.slot).filter_map(|(_, volume)| volume);
     let by_id = by_id.filter(|volume| volume.driver == VolumeDriver::Local && volume.stored_by_id);
-    let found: BTreeMap<_, _> = by_id.map(|volume| (volume.name.to_string(), volume.id.to_string())).collect();
-    let node = state.node(instance.node).filter(|node| !node.stores_volumes_by_id());
-    match (found.keys().next(), node) {
-        (Some(name), Some(node)) => Err(format!(
-            "volumes: the agent of node '{}' is too old to find the data of volume '{name}': upgrade that agent",
-            node.name
-        )),
-        _ => Ok(found),
-    }
+    Ok(by_id.map(|volume| (volume.name.to_string(), volume.id.to_string())).collect())
 }
 
 /// Returns the exports of NFS volumes.

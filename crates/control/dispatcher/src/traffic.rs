@@ -31,7 +31,7 @@ pub enum TrafficError {
     /// This control node knows no leader with a quorum.
     #[error("the leader keeps the counts of requests, and the cluster has no leader now: try again in a few seconds")]
     NoLeader,
-    /// The leader is unreachable, has lost its role, or runs an older release.
+    /// The leader is unreachable, or has lost its role.
     #[error("the leader, control node {leader}, did not send the counts of requests: {reason}; run `ring cluster status`")]
     NoAnswer {
         /// The leader that this control node knows.
@@ -82,19 +82,15 @@ pub(super) async fn ask_leader(peers: &Peers, leader: MemberId) -> Result<Cluste
 async fn request(peers: &Peers, leader: MemberId) -> Result<ClusterTraffic, String> {
     let channel = peers.channel(leader).await.map_err(|error| error.to_string())?;
     let mut client = ControlServiceClient::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES);
-    let answer = client.traffic(TrafficRequest {}).await.map_err(|status| match status.code() {
-        tonic::Code::Unimplemented => "it runs an older release".to_owned(),
-        _ => status.message().to_owned(),
-    })?;
+    let answer = client.traffic(TrafficRequest {}).await.map_err(|status| status.message().to_owned())?;
     ClusterTraffic::from_wire(answer.into_inner()).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]
 mod tests {
     use ring_state::{Command, IngressCommand};
+    use ring_types::Span;
     use ring_types::ingress::{CanaryCounts, Outcomes, RouteMetrics, RoutePeriod};
-    use ring_types::{Feature, NodeInfo, RequestId, Span};
-    use uuid::Uuid;
 
     use super::*;
     use crate::fixtures::{DEPLOYMENT, NODE, cluster, run};
@@ -112,8 +108,6 @@ mod tests {
     fn only_an_ingress_node_reports_counts() {
         let (mut state, sent) = (cluster(), report(1, Some(1)));
         assert_eq!(accept(&state, NODE, sent.to_wire()), None);
-        let info = NodeInfo { level: Feature::Ingress.version(), ..NodeInfo::default() };
-        run(&mut state, Command::RegisterNode { node: NODE, boot: RequestId(Uuid::from_u128(5)), info });
         run(&mut state, Command::Ingress(IngressCommand::SetRole { node: NODE, enabled: true }));
         assert_eq!(accept(&state, NODE, sent.to_wire()), Some(sent));
     }

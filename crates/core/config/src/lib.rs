@@ -45,6 +45,4 @@ pub use sections::runtime::{DockerSection, ProcessSection, RuntimeSection};
 pub use sections::security::SecuritySection;
 pub use sections::server::ServerSection;
 pub use sections::telemetry::TelemetrySection;
-pub use service::{
-    API_NAMES_FILE, PLANNED_REBOOT_FILE, SERVICE_CONFIG_FILE, VERSION_HOLD_FILE, has_service, node_variable, service_variable,
-};
+pub use service::{API_NAMES_FILE, PLANNED_REBOOT_FILE, SERVICE_CONFIG_FILE, has_service, node_variable, service_variable};

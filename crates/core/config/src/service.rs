@@ -10,8 +10,6 @@ pub(crate) const DIR: &str = "/etc/ring";
 /// The configuration file of the service.
 pub const SERVICE_CONFIG_FILE: &str = "/etc/ring/config.toml";
 const ENVIRONMENT_FILE: &str = "/etc/ring/ring.env";
-/// In the data directory. While it exists, this control node does not raise the cluster version.
-pub const VERSION_HOLD_FILE: &str = "upgrade-hold";
 /// In the data directory. Each line is a further name or address for the certificate of the REST API.
 pub const API_NAMES_FILE: &str = "api-names";
 /// Has the time that workers get to leave this node at the next shutdown.

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, OptionFuture};
@@ -200,7 +199,6 @@ pub(crate) fn open_context(
         freezer: Freezer::open(&config.data_dir, config.timing, config.host.thaw_guard_command.clone(), stop),
         connection,
         timing: config.timing,
-        cluster_version: AtomicU32::new(0),
     }
 }
 

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 
 use ring_runtime::{ClusterAttachment, ClusterNetwork, Runtime, RuntimeError};
-use ring_types::{DataFormat, Feature, InstanceId, NodeId, RuntimeKind, StartFailure};
+use ring_types::{InstanceId, NodeId, RuntimeKind, StartFailure};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -69,21 +68,9 @@ pub(crate) struct Context {
     pub(crate) freezer: Arc<Freezer>,
     pub(crate) connection: watch::Receiver<Connection>,
     pub(crate) timing: AgentTiming,
-    /// Cluster version from the latest welcome message.
-    pub(crate) cluster_version: AtomicU32,
 }
 
 impl Context {
-    /// Control nodes up to version 3 do not send the version. So it is the first one for them, and before the first session.
-    pub(crate) fn cluster_version(&self) -> DataFormat {
-        DataFormat::of(self.cluster_version.load(Ordering::Relaxed))
-    }
-
-    /// Whether the cluster stores the anonymous volumes of slots, and the end of a process without its exit status.
-    pub(crate) fn stores_data(&self) -> bool {
-        self.cluster_version().has(Feature::DataReport)
-    }
-
     /// Waits until the cluster network of this host is ready for an instance.
     pub(crate) async fn attach(&self, instance: InstanceId, address: Ipv4Addr) -> Result<ClusterAttachment, RuntimeError> {
         let missing = || RuntimeError::start(StartFailure::Network, NO_NETWORK);

@@ -11,6 +11,7 @@ pub(crate) mod last_heartbeat;
 mod leftovers;
 mod logs;
 mod open;
+mod paused;
 mod removals;
 mod requests;
 mod runs;
@@ -19,13 +20,12 @@ pub(crate) mod wire;
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ring_proto::Wire as _;
 use ring_proto::agent::v1::agent_service_client::AgentServiceClient;
 use ring_proto::agent::v1::{AgentMessage, Hello, agent_message, control_message};
-use ring_types::{ClusterIncarnation, Epoch, Feature, NodeInfo};
+use ring_types::{ClusterIncarnation, DataFormat, Epoch, NodeInfo};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tokio_stream::StreamExt as _;
@@ -54,8 +54,6 @@ const LARGEST_MESSAGE: usize = 64 * 1024 * 1024;
 const WARN_AGAIN_AFTER: u32 = 60;
 /// First delay before the next connection attempt.
 const REDIAL_FIRST: Duration = Duration::from_millis(100);
-/// Longest additional delay, for each omitted heartbeat and each of the first three failures.
-const REDIAL_SPREAD: Duration = Duration::from_secs(2);
 
 /// Opens and runs the sessions.
 pub(crate) struct Sessions {
@@ -107,11 +105,7 @@ impl Sessions {
                 SessionEnd::Disconnected(reason) => reason,
             };
             failures = if welcomed { 1 } else { failures + 1 };
-            // Older control nodes begin all handshakes at once. Thousands would time out, and their repetitions would keep them busy.
-            let is_paced = self.context.cluster_version().has(Feature::SessionAdmission);
-            let pause = if is_paced || self.instances.needs_contact() { 0 } else { self.pause };
-            let spread = (REDIAL_SPREAD * pause * failures.min(3)).mul_f64(rand::random());
-            let delay = jitter(Backoff::new(REDIAL_FIRST, self.config.timing.max_reconnect_delay).after(failures)) + spread;
+            let delay = jitter(Backoff::new(REDIAL_FIRST, self.config.timing.max_reconnect_delay).after(failures));
             // A disconnected node retries without end, so each cause is a warning only once in some time.
             if welcomed || failures % WARN_AGAIN_AFTER == 0 {
                 logged.clear();
@@ -134,9 +128,16 @@ impl Sessions {
         };
         let epoch = Epoch(open.welcome.epoch);
         self.context.last_heartbeat.record_answer(dialled);
-        tracing::info!(address, %epoch, instances = self.instances.count(), "connected to a control node");
         self.addresses.learn(&open.welcome.control_addresses);
-        self.context.cluster_version.store(open.welcome.level, Ordering::Relaxed);
+        let format = DataFormat::of(open.welcome.format);
+        if format != DataFormat::CURRENT {
+            tracing::warn!(
+                "the cluster has data format {format}, and this agent has {}, so it only keeps its instances: run `ring host upgrade`",
+                DataFormat::CURRENT
+            );
+            return (true, paused::run(open, &self.context, &self.instances).await);
+        }
+        tracing::info!(address, %epoch, instances = self.instances.count(), "connected to a control node");
         self.instances.session_opened(epoch);
         self.connection.send_replace(Connection {
             control_node: Some(address.to_owned()),
@@ -145,7 +146,7 @@ impl Sessions {
         });
         let mut exchange = SessionLoop::new(Arc::clone(&self.context), Arc::clone(&self.instances), &open, self.info.clone());
         exchange.heartbeats = heartbeats::Heartbeats::with_pause(self.pause);
-        let end = exchange.run(open.inbound, &mut self.addresses).await;
+        let end = exchange.run(open, &mut self.addresses).await;
         if exchange.heartbeats.has_answer() {
             self.pause = exchange.heartbeats.may_skip;
         }

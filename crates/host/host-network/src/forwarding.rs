@@ -3,9 +3,9 @@
 //! If forwarding is off, the first user records the interfaces of the host, blocks forwarding between them, and enables it. The
 //! last user reverts this, unless a new interface may need forwarding. If the administrator has enabled it, ring changes nothing.
 
+mod adopt;
 mod guard;
 mod record;
-mod released;
 #[cfg(test)]
 mod tests;
 

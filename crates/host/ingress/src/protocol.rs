@@ -31,8 +31,8 @@ pub(crate) enum Request {
     Handover,
     /// A successor serves. The answer is `null`, and a repetition has no effect.
     Drain,
-    /// The answer is a `TrafficReport`. A process of an older release closes the connection.
+    /// The answer is a `TrafficReport`.
     Traffic,
-    /// The answer is true if a route or a request uses one of the instances. A process of an older release closes the connection.
+    /// The answer is true if a route or a request uses one of the instances.
     Uses(Vec<ring_types::InstanceId>),
 }

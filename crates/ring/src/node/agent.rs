@@ -15,6 +15,7 @@ use ring_server::pki::HostRecord;
 use ring_telemetry::{OutputSender, Telemetry};
 use ring_types::output::OutputBatch;
 use ring_types::{RuntimeKind, Span};
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::network::HostNetwork;
@@ -54,7 +55,7 @@ async fn load_and_run(
     if let Some(telemetry) = Telemetry::current() {
         telemetry.set_identity(host.cluster, &host.name);
     }
-    run(settings, host, joined, stop).await
+    run(settings, host, joined, stop, CancellationToken::new()).await
 }
 
 /// The host with the real path of its directory, for processes that outlive this one.
@@ -131,7 +132,14 @@ pub(super) fn join_token(path: &Path) -> anyhow::Result<String> {
 }
 
 /// Runs the agent until `stop`. After an internal error, it restarts. If the cluster has removed the node, it returns an error.
-pub(super) async fn run(settings: &NodeSettings, host: AgentHost, joined: bool, stop: Stop) -> anyhow::Result<()> {
+/// `has_started` is cancelled when the agent has opened its ledger.
+async fn run(
+    settings: &NodeSettings,
+    host: AgentHost,
+    joined: bool,
+    stop: Stop,
+    has_started: CancellationToken,
+) -> anyhow::Result<()> {
     std::fs::create_dir_all(&host.data_dir)?;
     let (held_dir, host) = (host.data_dir.clone(), public(settings, &host));
     let process = host_process(settings, &host.data_dir, stop.host.clone());
@@ -166,9 +174,11 @@ pub(super) async fn run(settings: &NodeSettings, host: AgentHost, joined: bool, 
             agent.export_to(Arc::new(OtlpCollector(output)));
         }
         let started = agent.started();
+        let has_started = has_started.clone();
         let _ready = AbortOnDropHandle::new(tokio::spawn(async move {
             started.await;
             systemd::set_ready();
+            has_started.cancel();
         }));
         let ended = tokio::select! {
             ended = agent.run(stop.clone().cancelled_owned()) => ended,
@@ -223,7 +233,7 @@ fn rules(settings: &NodeSettings) -> anyhow::Result<HostRules> {
     })
 }
 
-fn host_process(settings: &NodeSettings, data_dir: &Path, shutdown: tokio_util::sync::CancellationToken) -> HostProcess {
+fn host_process(settings: &NodeSettings, data_dir: &Path, shutdown: CancellationToken) -> HostProcess {
     HostProcess {
         public_dir: Some(data_dir.to_owned()),
         shutdown,
@@ -248,12 +258,13 @@ fn disk_rules(settings: &NodeSettings) -> DiskRules {
 
 /// Runs the agent in the process of a control node. If the cluster removes the node, the control node keeps running.
 pub(super) async fn run_with_control_node(
-    settings: &NodeSettings,
+    settings: NodeSettings,
     host: AgentHost,
     joined: bool,
     stop: Stop,
+    has_started: CancellationToken,
 ) -> anyhow::Result<()> {
-    match run(settings, host, joined, stop.clone()).await {
+    match Box::pin(run(&settings, host, joined, stop.clone(), has_started)).await {
         Err(error) if matches!(error.downcast_ref(), Some(AgentError::NodeRemoved(_))) => {
             tracing::warn!("{error}; this host continues only as a control node");
             stop.requested.cancelled().await;

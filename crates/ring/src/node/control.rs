@@ -8,7 +8,7 @@ use ring_cli::output::print_note;
 use ring_cli::{ClusterInit, ClusterJoin, NodeSettings, ServerStart};
 use ring_server::JoinRole;
 use ring_server::node::{
-    AgentHost, ApiNotice, ControlNode, InitOptions, Settings, StartOptions, init as init_cluster, init_stopped,
+    AgentHost, ApiNotice, ControlNode, InitOptions, Settings, StartOptions, StartingNode, init as init_cluster, init_stopped,
     release_leadership,
 };
 use tokio::task::JoinSet;
@@ -18,7 +18,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::first_start::FirstStart;
 use super::options::{admin_password, prepared_key, settings as node_settings, with_plain_http};
 use super::signals::Stop;
-use super::{agent, identity, ingress, network, signals, systemd};
+use super::{agent, identity, ingress, network, signals, systemd, upgrade};
 
 /// The cluster address of a one-node cluster. Other hosts do not need it.
 const SINGLE_HOST: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), ring_server::CLUSTER_PORT);
@@ -28,6 +28,8 @@ enum Start {
     First(FirstStart),
     Joined,
     Again,
+    /// The agent already runs in these tasks.
+    Upgraded(JoinSet<anyhow::Result<()>>),
 }
 
 /// `ring server start`
@@ -42,9 +44,17 @@ pub(super) async fn start(settings: &NodeSettings, args: &ServerStart) -> anyhow
             moved: args.moved,
             settings: control_settings(settings, args.plain_http)?,
         };
-        let node = ControlNode::start(options).await?;
+        let starting = StartingNode::prepare(options).await?;
+        let (node, start) = if starting.needs_upgrade() {
+            let mut tasks = JoinSet::new();
+            let started = upgrade::start_node(settings, starting, !args.no_agent, &stop, &mut tasks).await?;
+            let Some(node) = started else { return Ok(()) };
+            (node, Start::Upgraded(tasks))
+        } else {
+            (starting.start().await?, Start::Again)
+        };
         print_login_hint(settings, &node);
-        return serve(settings, node, !args.no_agent, Start::Again, stop).await;
+        return serve(settings, node, !args.no_agent, start, stop).await;
     }
     if !args.control_nodes.is_empty() {
         bail!(
@@ -188,18 +198,22 @@ async fn serve(settings: &NodeSettings, node: ControlNode, with_agent: bool, sta
         tokio::spawn(async move { remove_daemons(&unused).await })
     });
     let joined = matches!(start, Start::Joined);
-    let first = if let Start::First(first) = start { Some(first) } else { None };
+    let (first, mut tasks) = match start {
+        Start::First(first) => (Some(first), JoinSet::new()),
+        Start::Upgraded(tasks) => (None, tasks),
+        Start::Joined | Start::Again => (None, JoinSet::new()),
+    };
     let printed = first.map(|first| tokio::spawn(first.print_when_ready(&node, host.as_ref(), stop.clone())));
-    let mut tasks: JoinSet<anyhow::Result<()>> = JoinSet::new();
+    match host.clone() {
+        Some(host) if tasks.is_empty() => {
+            tasks.spawn(agent::run_with_control_node(settings.clone(), host, joined, stops, CancellationToken::new()));
+        }
+        Some(_) => {}
+        None => systemd::set_ready(),
+    }
     let control = if host.is_some() { CancellationToken::new() } else { stop.clone() };
     let control_stop = control.clone();
     tasks.spawn(async move { Ok(node.run(control_stop.cancelled()).await?) });
-    if let Some(host) = host.clone() {
-        let (settings, agent_stop) = (settings.clone(), stops);
-        tasks.spawn(async move { agent::run_with_control_node(&settings, host, joined, agent_stop).await });
-    } else {
-        systemd::set_ready();
-    }
     let mut result = Ok(());
     while let Some(ended) = tasks.join_next().await {
         let ended = ended.context("an internal task of this node has crashed").and_then(|ended| ended);

@@ -9,7 +9,7 @@ use std::process::{Command, ExitCode};
 use anyhow::{Context as _, Result, bail, ensure};
 use ring_cli::output::{print_error_message, print_note};
 use ring_cli::{ClusterJoin, Exit, HostInstall, InstallAs, JoinAs, NodeSettings};
-use ring_config::{API_NAMES_FILE, ConfigFile, KnownNode, Paths, VERSION_HOLD_FILE, service_variable, write_private};
+use ring_config::{API_NAMES_FILE, ConfigFile, KnownNode, Paths, service_variable, write_private};
 use ring_server::JoinRole;
 use ring_server::pki::{HostFiles, HostRecord, JoinTokenText, TrustStore};
 
@@ -40,9 +40,6 @@ fn install(mut args: HostInstall) -> Result<()> {
         args.enrolment.take().map(|wanted| needed_enrolment(&settings, before.as_ref(), wanted)).transpose()?.flatten();
     if args.install_docker {
         install_docker()?;
-    }
-    if args.hold_version && before.as_ref().is_some_and(|record| record.member.is_some()) {
-        write_private(&dir.join(VERSION_HOLD_FILE), "`ring host upgrade` deletes this file when all hosts work.\n")?;
     }
     let installation = Installation::of_this_host();
     let replaced = before.as_ref().and_then(|record| Service::of(record).other_program(&installation.program()));
@@ -169,7 +166,7 @@ fn enrol(settings: &NodeSettings, wanted: InstallAs, is_quiet: bool) -> Result<(
     Ok(())
 }
 
-/// The previous program cannot read the data after a rise of the cluster version.
+/// The previous program cannot read the data after a change of its format.
 fn undo_or_stay(record: Option<&HostRecord>) -> Result<()> {
     let installation = Installation::of_this_host();
     ensure!(installation.can_undo(), "this host has no previous program to return to, so nothing was changed");

@@ -20,6 +20,7 @@ mod runtimes;
 mod signals;
 mod stored_snapshot;
 mod systemd;
+mod upgrade;
 
 use std::ffi::{CStr, OsStr};
 use std::process::ExitCode;

@@ -40,13 +40,12 @@ pub(super) fn settings(settings: &NodeSettings) -> anyhow::Result<Settings> {
     found.api = api(&settings.config.server)?;
     let installed_names = std::fs::read_to_string(settings.paths.data_dir.join(ring_config::API_NAMES_FILE));
     found.api.names.extend(installed_names.unwrap_or_default().lines().map(str::to_owned));
-    found.controllers.hold_file = Some(settings.paths.data_dir.join(ring_config::VERSION_HOLD_FILE));
     // A timer cannot have the period zero. The configuration has a warning for this value.
     if let Some(interval) = settings.config.server.scheduler.interval.filter(|interval| *interval != Span::ZERO) {
         found.controllers.sweep_interval = interval.duration();
     }
     found.controllers.remove_dead_after = remove_dead_after(settings.config.server.members.remove_dead_after)?;
-    found.controllers.hold_version = settings.config.server.upgrade.hold;
+    found.holds_format = settings.config.server.upgrade.hold;
     webhooks(&mut found.webhooks, &settings.config.server.webhooks)?;
     found.security = security(&settings.config.server.security)?;
     found.blobs = image_store(&settings.config.server.image_store)?;

@@ -161,7 +161,6 @@ fn restore_snapshot(settings: &NodeSettings, args: &SnapshotRestore, invites: bo
         labels: args.labels.iter().cloned().collect(),
         with_agent: !args.no_agent,
         replace: args.replace.clone(),
-        hold_version: node.controllers.hold_version,
         hosts_lost: args.hosts_lost,
         drill: args.drill,
         invites,

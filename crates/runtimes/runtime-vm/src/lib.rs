@@ -32,8 +32,8 @@ mod instance;
 mod lifecycle;
 mod logs;
 mod machine;
+mod migrate;
 pub mod net;
-mod released;
 mod storage;
 mod vmm;
 

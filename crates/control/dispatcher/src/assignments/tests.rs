@@ -67,7 +67,7 @@ fn indexes_have_their_own_gpus_and_share_one_specification() {
     let sent: Vec<_> = sent.iter().map(|one| (one.slot, one.gpus.join(","), one.spec.is_some())).collect();
     assert_eq!(sent, [(0, "0".to_owned(), true), (1, "1".to_owned(), false)]);
     let workers = AssignmentSet::new(NODE).complete(&cluster()).assignments;
-    assert!(workers.iter().all(|one| one.spec.is_some()), "older agents need each specification");
+    assert!(workers.iter().all(|one| one.spec.is_some()));
 }
 
 #[test]

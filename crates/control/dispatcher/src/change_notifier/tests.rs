@@ -2,7 +2,7 @@
 
 use futures::FutureExt;
 use ring_state::RowKey;
-use ring_types::{DataFormat, InstanceState};
+use ring_types::{InstanceState, MemberId};
 use uuid::Uuid;
 
 use super::*;
@@ -35,8 +35,11 @@ fn a_change_wakes_only_its_subscribers() {
     assert_eq!(pending_changes(&mut node), [RowKey::Instance(instance(0))]);
     assert_eq!(pending_changes(&mut deployment), [RowKey::Deployment(DEPLOYMENT)]);
     assert!(pending_changes(&mut other_node).is_empty() && pending_changes(&mut second).is_empty());
-    dispatch(&dispatcher, &before, &after, [RowKey::Level]);
-    assert_eq!((pending_changes(&mut node), pending_changes(&mut other_node)), (vec![RowKey::Level], vec![RowKey::Level]));
+    dispatch(&dispatcher, &before, &after, [RowKey::Member(MemberId(1))]);
+    assert_eq!(
+        (pending_changes(&mut node), pending_changes(&mut other_node)),
+        (vec![RowKey::Member(MemberId(1))], vec![RowKey::Member(MemberId(1))])
+    );
     assert!(pending_changes(&mut node).is_empty(), "each change is reported once");
 }
 
@@ -47,7 +50,6 @@ fn a_node_is_notified_of_deleted_instances_and_resolved_images() {
     dispatch(&dispatcher, &before, &State::default(), [RowKey::Instance(instance(1))]);
     assert_eq!(pending_changes(&mut node), [RowKey::Instance(instance(1))]);
     let mut after = before.clone();
-    assert!(after.cluster_version() >= DataFormat(4));
     report(&mut after, 0, InstanceState::Preparing, Some("sha256:a"));
     dispatch(&dispatcher, &before, &after, [RowKey::Deployment(DEPLOYMENT)]);
     assert_eq!(pending_changes(&mut node), [RowKey::Deployment(DEPLOYMENT)]);

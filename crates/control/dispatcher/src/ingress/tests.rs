@@ -25,7 +25,7 @@ fn certificate(label: &str, pem: &str) -> IngressEntry {
 
 fn cluster() -> State {
     let mut state = cluster_with(|spec| spec.routes = vec![route("one"), route("two")]);
-    let info = NodeInfo { level: ring_types::Feature::Ingress.version(), ..state.node(NODE).unwrap().info.clone() };
+    let info = state.node(NODE).unwrap().info.clone();
     run(&mut state, Command::RegisterNode { node: NODE, boot: RequestId(Uuid::from_u128(5)), info });
     state
 }

@@ -17,7 +17,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(5);
 const STREAM_WINDOW: u32 = 2 << 20;
 const CONNECTION_WINDOW: u32 = 8 << 20;
 
-/// `all` has the service of Raft too, because older control nodes do not name the purpose of their connections.
+/// `all` has the service of Raft too, so that its check of the caller does not depend on the purpose of a connection.
 pub(super) fn serve(
     incoming: Incoming,
     (raft, all): (Routes, Routes),

@@ -1,7 +1,6 @@
-//! Builds a control node from its components, runs it and stops it.
+//! Builds a control node from its components.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ring_ca::pki::{CertificateIssuer, HostFiles, HostRecord, IssueError, MemberRecord, PkiError, SecretKey};
@@ -17,6 +16,7 @@ use ring_proto::cluster::v1::cluster_service_server::ClusterServiceServer;
 use ring_proto::cluster::v1::control_service_server::ControlServiceServer;
 use ring_proto::cluster::v1::join_service_server::JoinServiceServer;
 use ring_rest::{ApiListener, ApiNotice, App, AppParts, AuditRecorder, HttpServer, LastUsedRecorder};
+use ring_state::State;
 use ring_store::{PeerConnector, Store, StoreError};
 use ring_webhooks::HttpDeliverer;
 use tokio::net::TcpListener;
@@ -28,29 +28,29 @@ use tonic::service::Routes;
 use tonic::service::interceptor::InterceptedService;
 
 use super::address_file::store_addresses;
-use super::cluster_port::{self, DRAIN_TIMEOUT, wait_for_drain};
+use super::cluster_port::{self, wait_for_drain};
 use super::heartbeat_sink::ControllerHeartbeats;
 use super::host::Settings;
-use super::leadership::release_leadership;
 use super::ports::Ports;
 use super::raft_connector::RaftConnector;
 use super::rekeyer::KeyringRekeyer;
 use super::removal_watch::RemovalWatch;
 use super::renewal::LocalSigner;
 use super::rotation::MemberRotation;
+use super::running_node::{ControlNode, run_until_stopped};
 use super::threads::Threads;
 use super::{AgentHost, NodeError, dashboard, peer_discovery, promotion};
 use crate::services::{ClusterApi, EnrolError, HostEnroller, JoinApi};
 
 /// The identity, keys and settings from which a control node is built.
 pub(super) struct ControlNodeBuilder {
-    record: HostRecord,
+    pub(super) record: HostRecord,
     files: HostFiles,
     secret: SecretKey,
-    tls: Arc<HostTls>,
+    pub(super) tls: Arc<HostTls>,
     dialer: Dialer,
-    settings: Settings,
-    threads: Threads,
+    pub(super) settings: Settings,
+    pub(super) threads: Threads,
 }
 
 impl ControlNodeBuilder {
@@ -70,8 +70,11 @@ impl ControlNodeBuilder {
     where
         F: Future<Output = Result<Store, StoreError>> + Send + 'static,
     {
-        let raft = &self.threads.raft;
-        raft.run(open(Arc::new(RaftConnector { dialer: self.dialer.clone(), runtime: raft.handle.clone() }))).await
+        self.threads.raft.run(open(self.connector())).await
+    }
+
+    pub(super) fn connector(&self) -> Arc<dyn PeerConnector> {
+        Arc::new(RaftConnector { dialer: self.dialer.clone(), runtime: self.threads.raft.handle.clone() })
     }
 
     pub(super) fn certificate_issuer(&self) -> CertificateIssuer {
@@ -86,7 +89,7 @@ impl ControlNodeBuilder {
     /// Starts all components on an open store.
     pub(super) fn start(self, store: Store, ports: Ports) -> Result<ControlNode, NodeError> {
         let member = self.record.member.clone().ok_or_else(|| NodeError::UnexpectedReply("no member".to_owned()))?;
-        self.check_secret(&store)?;
+        self.check_secret(&store.local_state())?;
         let disk = Disk::open(self.files.data_dir(), self.settings.blobs.clone())?;
         let stop = CancellationToken::new();
         let received_heartbeats = Heartbeats::new();
@@ -127,13 +130,7 @@ impl ControlNodeBuilder {
         if api_notice.exposed {
             tracing::warn!(%api, "{}", ApiNotice::PLAIN_HTTP_WARNING);
         }
-        let agent = AgentHost::from_record(
-            &self.record,
-            &self.files,
-            self.dialer.clone(),
-            self.agent_addresses(&member),
-            watch::Sender::default(),
-        );
+        let agent = self.agent_host();
         let data_dir = self.files.data_dir().to_owned();
         Ok(ControlNode {
             store,
@@ -174,21 +171,22 @@ impl ControlNodeBuilder {
 
     /// Checks the secret key at the start. The wrong key would otherwise cause an error only when a secret is needed or a host
     /// joins.
-    fn check_secret(&self, store: &Store) -> Result<(), NodeError> {
-        let state = store.local_state();
+    pub(super) fn check_secret(&self, state: &State) -> Result<(), NodeError> {
         if state.meta().is_none() {
             return Ok(());
         }
-        match self.certificate_issuer().authority(&state) {
+        match self.certificate_issuer().authority(state) {
             Err(IssueError::Pki(PkiError::Seal(_))) => Err(NodeError::WrongSecretKey(self.files.secret_key_path())),
             other => other.map(drop).map_err(|error| EnrolError::from(error).into()),
         }
     }
 
-    /// Returns the control nodes for the local agent. It prefers this one and uses others when this one has lost the leader.
-    fn agent_addresses(&self, member: &MemberRecord) -> Vec<String> {
-        let others = self.record.control_addresses.iter().filter(|a| **a != member.address).cloned();
-        std::iter::once(member.address.clone()).chain(others).collect()
+    /// The agent of this host prefers this control node, and uses the others when this one has no leader.
+    pub(super) fn agent_host(&self) -> Option<AgentHost> {
+        let own = &self.record.member.as_ref()?.address;
+        let others = self.record.control_addresses.iter().filter(|address| *address != own);
+        let addresses = std::iter::once(own).chain(others).cloned().collect();
+        AgentHost::from_record(&self.record, &self.files, self.dialer.clone(), addresses, watch::Sender::default())
     }
 
     fn serve_cluster(
@@ -222,6 +220,7 @@ impl ControlNodeBuilder {
         );
         let (blobs, peer_blobs) = BlobApi::services(components.blobs.clone(), guard.clone());
         let raft = Routes::new(InterceptedService::new(components.store.raft_service(), guard.member_interceptor()));
+        let raft = raft.add_service(InterceptedService::new(components.store.upgrade_service(), guard.member_interceptor()));
         let all = raft
             .clone()
             .add_service(JoinServiceServer::new(JoinApi::new(self.host_enroller(&components.store), self.record.cluster)))
@@ -399,13 +398,6 @@ fn spawn_recorders(
     served
 }
 
-/// Runs a task that may complete early. Returns `name` only when the control node stops.
-async fn run_until_stopped(part: impl Future<Output = ()> + Send, stop: CancellationToken, name: &'static str) -> &'static str {
-    let _done = stop.run_until_cancelled(part).await;
-    stop.cancelled().await;
-    name
-}
-
 /// The components that several tasks share.
 struct Components {
     blobs: Blobs,
@@ -418,80 +410,4 @@ struct Components {
     removals: Arc<Removals>,
     stop: CancellationToken,
     foreign_reports: Arc<ForeignReports>,
-}
-
-/// A running control node.
-pub struct ControlNode {
-    store: Store,
-    member: MemberRecord,
-    removed: oneshot::Receiver<String>,
-    controllers: Controllers,
-    tasks: JoinSet<&'static str>,
-    stop: CancellationToken,
-    agent: Option<AgentHost>,
-    api: SocketAddr,
-    api_notice: ApiNotice,
-    data_dir: PathBuf,
-    _threads: Threads,
-}
-
-impl ControlNode {
-    /// The data for the agent on this host, or None if this host is not a node.
-    pub fn agent_host(&self) -> Option<&AgentHost> {
-        self.agent.as_ref()
-    }
-
-    /// The listener address of the REST API.
-    pub fn api_address(&self) -> SocketAddr {
-        self.api
-    }
-
-    /// Notes for the operator about the REST API.
-    pub fn api_notice(&self) -> &ApiNotice {
-        &self.api_notice
-    }
-
-    /// The store of this control node.
-    pub fn store(&self) -> &Store {
-        &self.store
-    }
-
-    /// The data directory.
-    pub fn data_dir(&self) -> &Path {
-        &self.data_dir
-    }
-
-    /// Runs `task` until it completes or the control node stops.
-    pub(super) fn spawn(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.spawn(run_until_stopped(task, self.stop.clone(), name));
-    }
-
-    /// Runs until `shutdown` resolves, then stops all components. Workloads keep running.
-    ///
-    /// # Errors
-    /// [`NodeError`] when the cluster has removed this control node, its store failed, or a component stopped. The process
-    /// must then exit.
-    pub async fn run(mut self, shutdown: impl Future<Output = ()> + Send) -> Result<(), NodeError> {
-        let ended = tokio::select! {
-            () = shutdown => Ok(()),
-            error = self.store.wait_failed() => Err(NodeError::Store(error)),
-            Ok(says) = &mut self.removed => {
-                Err(NodeError::Removed { id: self.member.id, name: self.member.name.clone(), says })
-            }
-            ended = self.tasks.join_next() => Err(match ended {
-                Some(Ok(part)) => NodeError::TaskStopped(part),
-                _ => NodeError::TaskStopped("an unknown component"),
-            }),
-        };
-        self.shutdown().await;
-        ended
-    }
-
-    async fn shutdown(mut self) {
-        release_leadership(&self.store).await;
-        self.stop.cancel();
-        self.controllers.shutdown().await;
-        let _ = tokio::time::timeout(DRAIN_TIMEOUT * 2, async { while self.tasks.join_next().await.is_some() {} }).await;
-        self.store.shutdown().await;
-    }
 }

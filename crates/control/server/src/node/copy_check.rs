@@ -14,7 +14,7 @@ use ring_proto::cluster::v1::cluster_service_client::ClusterServiceClient;
 use ring_proto::cluster::v1::{StandingReply, StandingRequest};
 use ring_state::{Command, HostCommand, ReplaceNode, State};
 use ring_store::{OfflineStore, Store, StoreError};
-use ring_types::{Feature, Name, RequestId};
+use ring_types::{Name, RequestId};
 use tokio::time::timeout;
 
 use super::host::store_dir;
@@ -134,7 +134,7 @@ pub(super) fn record_start(files: &HostFiles) {
 pub(super) fn node_replacement(state: &State, files: &HostFiles, record: &HostRecord) -> Result<Option<Command>, NodeError> {
     let (key, member) = (files.key()?.digest(), record.member.as_ref().map(|member| member.id));
     let own = record.node.and_then(|id| state.node(id)).filter(|node| node.member == member && node.accepts_key(&key));
-    let command = own.filter(|_| state.has(Feature::NodeReplacement)).map(|node| {
+    let command = own.map(|node| {
         let name = Name::clone(&node.name);
         Command::Host(HostCommand::Replace(ReplaceNode {
             token: None,

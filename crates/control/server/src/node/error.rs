@@ -81,9 +81,12 @@ pub enum NodeError {
     /// The join token is invalid.
     #[error(transparent)]
     Token(#[from] JoinTokenError),
-    /// A concurrent change has replaced the password of a reset.
-    #[error("another request has just changed the password of user '{0}': run the command again")]
-    PasswordOvertaken(String),
+    /// The configuration forbids a migration.
+    #[error(
+        "this program needs a new data format, and server.upgrade.hold forbids that: start the previous program, or save a snapshot \
+         and remove the key; the data is unchanged"
+    )]
+    FormatHeld,
     /// The cluster rejected this host.
     #[error("the cluster rejected this host: {0}")]
     Rejected(String),

@@ -39,6 +39,8 @@ pub struct Settings {
     pub security: SecurityPolicy,
     /// Directory and limits of stored images.
     pub blobs: BlobOptions,
+    /// The control node refuses to migrate data of an older format.
+    pub holds_format: bool,
 }
 
 impl Default for Settings {
@@ -55,6 +57,7 @@ impl Default for Settings {
             api: ApiSettings::default(),
             security: SecurityPolicy::default(),
             blobs: BlobOptions::default(),
+            holds_format: false,
         }
     }
 }

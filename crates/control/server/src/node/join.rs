@@ -8,9 +8,9 @@ use std::time::Duration;
 use ring_ca::pki::{HostFiles, HostRecord, Identity, JoinTokenText, MemberRecord, PendingJoin, SecretKey, certificate_from_pem};
 use ring_ca::tls::dial_pinned;
 use ring_proto::cluster::v1::join_service_client::JoinServiceClient;
-use ring_proto::cluster::v1::{JoinReply, JoinRequest, JoinRole as WireRole};
-use ring_state::{JoinRole, SUPPORTED_VERSION};
-use ring_types::{ClusterId, ClusterIncarnation, MemberId, NodeId, RequestId};
+use ring_proto::cluster::v1::{FormatRequest, JoinReply, JoinRequest, JoinRole as WireRole};
+use ring_state::JoinRole;
+use ring_types::{ClusterId, ClusterIncarnation, DataFormat, MemberId, NodeId, RequestId};
 use tonic::Code;
 use uuid::Uuid;
 
@@ -162,7 +162,7 @@ fn request(
         labels: options.labels.clone(),
         with_agent: control && options.with_agent,
         request_id: pending.request.to_string(),
-        level: SUPPORTED_VERSION.0,
+        format: DataFormat::CURRENT.0,
         replace: options.replace.clone().unwrap_or_default(),
     })
 }
@@ -178,12 +178,20 @@ async fn send_request(addresses: &[String], token: &JoinTokenText, request: &Joi
                 continue;
             }
         };
-        let request_future = async { JoinServiceClient::new(channel).join(request.clone()).await };
+        let request_future = async {
+            let mut client = JoinServiceClient::new(channel);
+            // The control node compares the formats of a join only if it has this call.
+            client.format(FormatRequest {}).await?;
+            client.join(request.clone()).await
+        };
         match tokio::time::timeout(ANSWER_TIMEOUT, request_future).await {
             Ok(Ok(reply)) => return Ok(reply.into_inner()),
             Ok(Err(status)) => match status.code() {
                 Code::PermissionDenied | Code::InvalidArgument | Code::AlreadyExists => {
                     return Err(NodeError::Rejected(status.message().to_owned()));
+                }
+                Code::Unimplemented => {
+                    failures.push(format!("{address} has an older data format than this program: run `ring host upgrade` first"));
                 }
                 _ => failures.push(format!("{address}: {}", status.message())),
             },
@@ -203,9 +211,6 @@ fn save_identity(
     let cluster: ClusterId = reply.cluster_id.parse().map_err(|_| NodeError::UnexpectedReply("no cluster id".to_owned()))?;
     let named = Identity::from_certificate(&certificate_from_pem(&reply.certificate_pem)?)?;
     let is_new_node = named.node == Some(pending.node);
-    if options.replace.is_some() && is_new_node {
-        return Err(NodeError::UnexpectedReply("its release does not support --replace, and has added a new node".to_owned()));
-    }
     if named.cluster != cluster || (named.node.is_some() && options.replace.is_none() && !is_new_node) {
         return Err(NodeError::UnexpectedReply("the certificate belongs to another host".to_owned()));
     }

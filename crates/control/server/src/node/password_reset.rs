@@ -62,7 +62,6 @@ async fn request_from(
     let answer = ControlServiceClient::new(channel).reset_password(request).await;
     answer.map(drop).map_err(|status| match status.code() {
         Code::NotFound => NodeError::UserNotFound(username),
-        Code::Aborted => NodeError::PasswordOvertaken(username),
         Code::Unavailable | Code::Unknown | Code::Unimplemented => {
             NodeError::Unreachable(format!("{address}: {}", status.message()))
         }

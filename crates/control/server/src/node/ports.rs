@@ -17,12 +17,15 @@ pub(super) struct Ports {
 
 impl Ports {
     pub(super) fn bind(cluster: SocketAddr, api: SocketAddr) -> Result<Self, NodeError> {
-        let bind = |address| listen(address).map_err(|source| NodeError::Listen { address, source });
-        Ok(Self { cluster: bind(cluster)?, api: bind(api)? })
+        Ok(Self { cluster: listen(cluster)?, api: listen(api)? })
     }
 }
 
-fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
+pub(super) fn listen(address: SocketAddr) -> Result<TcpListener, NodeError> {
+    open(address).map_err(|source| NodeError::Listen { address, source })
+}
+
+fn open(address: SocketAddr) -> std::io::Result<TcpListener> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;

@@ -13,7 +13,7 @@ use ring_state::{
     State,
 };
 use ring_store::{Backup, BackupSummary, Store, read_backup, restore_backup, wall_clock};
-use ring_types::{ClusterIncarnation, Feature, JoinTokenId, Name, NodeId, Span};
+use ring_types::{ClusterIncarnation, JoinTokenId, Name, NodeId, Span};
 use uuid::Uuid;
 
 use super::NodeError;
@@ -43,8 +43,6 @@ pub struct RestoreOptions {
     pub with_agent: bool,
     /// The name or id of the node that this host continues. The default is the node of the control node with this host's name.
     pub replace: Option<String>,
-    /// The cluster version must not rise.
-    pub hold_version: bool,
     /// See [`NewIncarnation::hosts_lost`].
     pub hosts_lost: bool,
     /// See [`NewIncarnation::drill`].
@@ -93,9 +91,6 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreResult, NodeError> {
     let former = former_node(options, &backup.state, &requested)?;
     let name = former.and_then(|id| backup.state.last_node_name(id)).cloned().unwrap_or(requested);
     let (authority, without_hosts) = (authority(&backup, &options.key)?, options.hosts_lost || options.drill);
-    if without_hosts && options.hold_version && !backup.state.has(Feature::RestoreModes) {
-        return Err(NodeError::Rejected("--hosts-lost and --drill raise the cluster version: remove hold_version".to_owned()));
-    }
     let record = record(options, &backup, &name, former);
     let member = record.member.clone().ok_or_else(|| NodeError::UnexpectedReply("no member".to_owned()))?;
     files.create_dirs()?;
@@ -111,19 +106,15 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreResult, NodeError> {
     }
     let incarnation = incarnation(record.generation, &name, &member);
     let begin = NewIncarnation { hosts_lost: options.hosts_lost, drill: options.drill, ..incarnation };
-    // This host is the only control node, so all control nodes support the version.
-    let mut commands = Vec::from_iter(without_hosts.then_some(Command::RaiseLevel { level: Feature::RestoreModes.version() }));
-    commands.push(audited("ring cluster snapshot restore", "cluster.restore", begin));
+    let mut commands = vec![audited("ring cluster snapshot restore", "cluster.restore", begin)];
     let invited =
         if without_hosts && options.invites { invitations(&backup.state, &authority, &member, former) } else { Vec::new() };
     let (tokens, join_commands): (Vec<_>, _) = invited.into_iter().unzip();
     commands.extend(tokens);
     if let Some(node) = record.node {
         let enrol = EnrolNode { token: None, node, name, member: Some(member.id), labels: record.labels.clone() };
-        let can_replace = backup.state.has(Feature::NodeReplacement) || !options.hold_version;
-        // Below the version for replacements, the certificate alone makes this host the node.
-        let key = former.filter(|_| can_replace).map(|_| files.key()).transpose()?;
-        commands.extend(admission(enrol, key.map(|key| key.digest())));
+        let key = former.map(|_| files.key()).transpose()?;
+        commands.push(admission(enrol, key.map(|key| key.digest())));
         set_foreign_ledger_aside(&options.data_dir, node)?;
     }
     let (summary, generation, images) = (backup.summary.clone(), record.generation, backup.state.images().count());
@@ -209,13 +200,11 @@ fn record(options: &RestoreOptions, backup: &Backup, name: &Name, former: Option
     }
 }
 
-/// Returns the commands that admit the node on this host. With a key, the host replaces a node of the snapshot.
-fn admission(enrol: EnrolNode, key: Option<KeyDigest>) -> Vec<Command> {
-    let Some(key) = key else { return vec![Command::EnrolNode(enrol)] };
+/// Returns the command that admits the node on this host. With a key, the host replaces a node of the snapshot.
+fn admission(enrol: EnrolNode, key: Option<KeyDigest>) -> Command {
+    let Some(key) = key else { return Command::EnrolNode(enrol) };
     let EnrolNode { token, node, name, member, labels } = enrol;
-    let replace = HostCommand::Replace(ReplaceNode { token, node, name, key, member, labels });
-    // This host is the only control node, so all control nodes support the version.
-    vec![Command::RaiseLevel { level: Feature::NodeReplacement.version() }, Command::Host(replace)]
+    Command::Host(HostCommand::Replace(ReplaceNode { token, node, name, key, member, labels }))
 }
 
 pub(super) fn incarnation(generation: ClusterIncarnation, name: &Name, member: &MemberRecord) -> NewIncarnation {

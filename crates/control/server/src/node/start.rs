@@ -6,14 +6,15 @@ use std::sync::Arc;
 
 use ring_ca::pki::{HostFiles, HostRecord, MemberRecord};
 use ring_ca::tls::{Dialer, HostTls};
-use ring_store::Store;
+use ring_store::{Store, StoreConfig, Upgrade};
+use tokio::net::TcpListener;
 
 use super::control_node::ControlNodeBuilder;
 use super::copy_check::{CopyCheck, Place, move_node, record_start};
 use super::host::{Settings, api_address, cluster_listen, secret_key};
 use super::init::store_config;
-use super::ports::Ports;
-use super::{ControlNode, NodeError};
+use super::ports::{Ports, listen};
+use super::{AgentHost, ControlNode, NodeError};
 
 /// Settings that can differ between two starts.
 #[derive(Clone, Debug)]
@@ -41,12 +42,38 @@ pub fn has_joined(data_dir: &Path) -> Result<bool, NodeError> {
 }
 
 impl ControlNode {
-    /// Starts the control node of a data directory.
+    /// Starts the control node of a data directory, like [`StartingNode`] in one step.
     ///
     /// # Errors
-    /// [`NodeError`] when the host is not a control node, its data directory is a copy, a port is in use, or the store cannot
-    /// be opened.
+    /// As [`StartingNode::prepare`] and [`StartingNode::start`].
     pub async fn start(options: StartOptions) -> Result<Self, NodeError> {
+        StartingNode::prepare(options).await?.start().await
+    }
+}
+
+/// A control node that has passed the checks of its start, and has not changed its store yet.
+pub struct StartingNode {
+    builder: ControlNodeBuilder,
+    config: StoreConfig,
+    files: HostFiles,
+    place: Place,
+    cluster_port: TcpListener,
+    api: ApiPort,
+}
+
+enum ApiPort {
+    Open(TcpListener),
+    /// The port stays closed until the end of the upgrade, so that clients try the next control node at once.
+    AfterUpgrade(Upgrade, SocketAddr),
+}
+
+impl StartingNode {
+    /// Checks the data directory and the ports, and migrates a copy of older data.
+    ///
+    /// # Errors
+    /// [`NodeError`] when the host is not a control node, its data directory is a copy, a port is in use, or the data cannot be
+    /// migrated.
+    pub async fn prepare(options: StartOptions) -> Result<Self, NodeError> {
         options.settings.api.check().map_err(NodeError::ApiCertificate)?;
         let files = HostFiles::new(&options.data_dir);
         let mut record = files.record()?.ok_or_else(|| NodeError::NotJoined(options.data_dir.clone()))?;
@@ -66,7 +93,37 @@ impl ControlNode {
             ControlNodeBuilder::new(record.clone(), files.clone(), secret, HostTls::load(&files)?, options.settings.clone())?;
         let mut config = store_config(&options.data_dir, &record);
         (config.timing, config.compaction) = (options.settings.timing, options.settings.compaction);
+        let api = match builder.prepare_upgrade(&config).await? {
+            Some(upgrade) => ApiPort::AfterUpgrade(upgrade, member.api_listen),
+            None => ApiPort::Open(ports.api),
+        };
+        Ok(Self { builder, config, files, place, cluster_port: ports.cluster, api })
+    }
+
+    /// Whether [`Self::start`] first waits until a majority of the control nodes has the data format of this program.
+    pub const fn needs_upgrade(&self) -> bool {
+        matches!(self.api, ApiPort::AfterUpgrade(..))
+    }
+
+    /// The data for the agent on this host, or None if this host is not a node.
+    pub fn agent_host(&self) -> Option<AgentHost> {
+        self.builder.agent_host()
+    }
+
+    /// Opens the store, and starts all components.
+    ///
+    /// # Errors
+    /// [`NodeError`] when the store cannot be opened.
+    pub async fn start(self) -> Result<ControlNode, NodeError> {
+        let Self { builder, config, files, place, cluster_port, api } = self;
+        let ports = match api {
+            ApiPort::Open(api) => Ports { cluster: cluster_port, api },
+            ApiPort::AfterUpgrade(upgrade, address) => {
+                Ports { cluster: Box::pin(builder.run_upgrade(upgrade, cluster_port)).await?, api: listen(address)? }
+            }
+        };
         let store = builder.open_store(|connector| Store::open(config, connector)).await?;
+        let record = builder.record.clone();
         let mut node = builder.start(store.clone(), ports)?;
         match place {
             Place::SameMachine => record_start(&files),

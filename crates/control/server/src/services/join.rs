@@ -4,7 +4,7 @@ use ring_ca::ids;
 use ring_ca::pki::Identity;
 use ring_dispatcher::{PeerAuthorizer, control_addresses};
 use ring_proto::cluster::v1::join_service_server::JoinService;
-use ring_proto::cluster::v1::{JoinReply, JoinRequest, JoinRole};
+use ring_proto::cluster::v1::{FormatReply, FormatRequest, JoinReply, JoinRequest, JoinRole};
 use ring_state::State;
 use ring_types::{ClusterId, DataFormat, Name};
 use tonic::{Request, Response, Status};
@@ -28,6 +28,13 @@ impl JoinApi {
     async fn admit(&self, join: &JoinRequest, from: std::net::IpAddr) -> Result<JoinReply, EnrolError> {
         let mut applicant = applicant(join, from)?;
         self.enroller.check_secret(applicant.token, &join.token_secret).await?;
+        let format = DataFormat::of(join.format);
+        if format != DataFormat::CURRENT {
+            return Err(EnrolError::Invalid(format!(
+                "the cluster has data format {}, and the program on this host has {format}: install the release of the cluster there",
+                DataFormat::CURRENT
+            )));
+        }
         let replacement = self.enroller.prepare_replacement(join, &mut applicant).await?;
         let mut reply = match join.role() {
             JoinRole::Agent => self.admit_agent(join, &applicant, replacement).await?,
@@ -62,13 +69,6 @@ impl JoinApi {
         applicant: &Applicant,
         replacement: Option<Replacement>,
     ) -> Result<JoinReply, EnrolError> {
-        let (level, supported) = (self.enroller.state().await?.cluster_version(), DataFormat::of(join.level));
-        if supported < level {
-            return Err(EnrolError::Invalid(format!(
-                "the cluster is at level {level}, but the release on this host supports only level {supported}: install the release \
-                 of the other control nodes"
-            )));
-        }
         parse_ip(&join.address)
             .ok_or_else(|| EnrolError::Invalid(format!("'{}' is not an address: write IP:PORT", join.address)))?;
         let (member, name) = self.enroller.enrol_member(applicant, &join.address, &join.api_address).await?;
@@ -132,6 +132,10 @@ fn applicant(join: &JoinRequest, from: std::net::IpAddr) -> Result<Applicant, En
 
 #[tonic::async_trait]
 impl JoinService for JoinApi {
+    async fn format(&self, _: Request<FormatRequest>) -> Result<Response<FormatReply>, Status> {
+        Ok(Response::new(FormatReply { format: DataFormat::CURRENT.0 }))
+    }
+
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinReply>, Status> {
         let from = PeerAuthorizer::peer(&request)?.address;
         let join = request.into_inner();

@@ -42,8 +42,8 @@ section! {
     pub struct UpgradeSection {
         hold: bool =>
             key(
-                "do not raise the cluster version while this control node is the leader, so that a downgrade stays \
-                 possible; set it on all control nodes",
+                "refuse to start a program with a new data format, so that the way back to the previous one stays open; set it \
+                 on all control nodes",
                 "true",
             )
             .default("false");

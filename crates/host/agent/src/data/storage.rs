@@ -21,7 +21,8 @@ use super::file::SavedValue;
 /// The anonymous volumes of workers on this host.
 pub(crate) struct Storage {
     known: SavedValue<Known>,
-    kept: Mutex<Kept>,
+    /// The storage that the slots of this node keep. None until a usable list has arrived.
+    kept: Mutex<Option<BTreeSet<String>>>,
     changed: Notify,
 }
 
@@ -39,22 +40,9 @@ struct KnownVolume {
     users: BTreeSet<InstanceId>,
 }
 
-/// The storage that the slots of this node keep.
-enum Kept {
-    /// No usable list has arrived.
-    Unknown,
-    /// The cluster version has no slot volumes.
-    Unsupported,
-    Names(BTreeSet<String>),
-}
-
 impl Storage {
     pub(crate) fn open(data_dir: &Path) -> Self {
-        Self {
-            known: SavedValue::open(data_dir.join("slot-volumes.json")),
-            kept: Mutex::new(Kept::Unknown),
-            changed: Notify::new(),
-        }
+        Self { known: SavedValue::open(data_dir.join("slot-volumes.json")), kept: Mutex::default(), changed: Notify::new() }
     }
 
     /// Records that an instance has these volumes.
@@ -66,17 +54,11 @@ impl Storage {
         }
     }
 
-    /// Applies the list of an assignment message. None stands for a complete message without a list.
-    pub(crate) fn set_kept(&self, revision: Revision, names: Option<BTreeSet<String>>) {
+    /// Applies the list of an assignment message.
+    pub(crate) fn set_kept(&self, revision: Revision, names: BTreeSet<String>) {
         let mut known = self.known.lock();
-        *self.kept() = match names {
-            None => Kept::Unsupported,
-            Some(_) if revision < known.revision => Kept::Unknown,
-            Some(names) => {
-                known.revision = revision;
-                Kept::Names(names)
-            }
-        };
+        *self.kept() = (revision >= known.revision).then_some(names);
+        known.revision = known.revision.max(revision);
         self.changed.notify_one();
     }
 
@@ -87,7 +69,7 @@ impl Storage {
         }
     }
 
-    fn kept(&self) -> MutexGuard<'_, Kept> {
+    fn kept(&self) -> MutexGuard<'_, Option<BTreeSet<String>>> {
         ring_support::lock(&self.kept)
     }
 }

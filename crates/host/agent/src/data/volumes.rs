@@ -25,7 +25,7 @@ use tokio::sync::{OwnedRwLockWriteGuard, Semaphore};
 
 /// A thread on a hanging disk outlives its session, so the limit of a session is not enough.
 const MAX_THREADS: usize = 64;
-const UNSUPPORTED: &str = "this agent does not support the request: upgrade the agent";
+const INCOMPLETE: &str = "the request is incomplete";
 
 /// Only the text of an error reaches the control node.
 type Result<T, E = Box<dyn std::error::Error + Send + Sync>> = std::result::Result<T, E>;

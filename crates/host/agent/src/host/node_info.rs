@@ -20,7 +20,7 @@ pub(crate) async fn gather(config: &AgentConfig, reports: &mut watch::Receiver<V
         platform: format!("{}/{}", std::env::consts::OS, std::env::consts::ARCH),
         hostname: System::host_name().unwrap_or_default(),
         address: config.address.clone(),
-        level: ring_state::SUPPORTED_VERSION,
+        format: ring_types::DataFormat::CURRENT,
         gpus: config.rules.gpus.ids().to_vec(),
         network: describe_network(config, &runtimes).await,
         disk_pressure: false,

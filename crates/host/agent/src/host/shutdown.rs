@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ring_types::{Feature, Goal, InstanceId, Kind, Prerequisite, Specification};
+use ring_types::{Goal, InstanceId, Kind, Prerequisite, Specification};
 use tokio::time::{Instant, sleep};
 
 use crate::context::Context;
@@ -36,21 +36,13 @@ pub(crate) fn planned_time(file: Option<std::path::PathBuf>) -> Option<Duration>
 /// Returns when no instance runs any more. With `drain_on_stop`, jobs may end and workers may move for that time.
 pub(crate) async fn run(context: &Context, instances: &Instances, drain_on_stop: Option<Duration>) {
     instances.announce(Shutdown::Begun);
-    let drains = context.cluster_version().has(Feature::ShutdownDrain);
-    let mut has_contact = true;
-    if drains {
-        let within = drain_on_stop.unwrap_or(MOVE_TIME);
-        let has_jobs = || instances.running().iter().any(|one| one.spec.as_ref().is_some_and(|spec| spec.kind == Kind::Job));
-        context.drain_on_stop.request_for_shutdown(within + DEADLINE_MARGIN);
-        has_contact = context.drain_on_stop.wait_moved(within, || drain_on_stop.is_some() && has_jobs()).await;
-    } else if let Some(within) = drain_on_stop {
-        context.drain_on_stop.drain(within).await;
-    }
+    let within = drain_on_stop.unwrap_or(MOVE_TIME);
+    let has_jobs = || instances.running().iter().any(|one| one.spec.as_ref().is_some_and(|spec| spec.kind == Kind::Job));
+    context.drain_on_stop.request_for_shutdown(within + DEADLINE_MARGIN);
+    let has_contact = context.drain_on_stop.wait_moved(within, || drain_on_stop.is_some() && has_jobs()).await;
     instances.announce(Shutdown::Waiting);
-    if drains {
-        context.drain_on_stop.request_for_shutdown(Duration::ZERO);
-    }
-    if drains && has_contact {
+    context.drain_on_stop.request_for_shutdown(Duration::ZERO);
+    if has_contact {
         wait_until(|| instances.running().iter().all(|one| one.goal > Goal::Run)).await;
     }
     let stopped = stop_in_order(instances).await;

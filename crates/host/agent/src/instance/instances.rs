@@ -36,10 +36,10 @@ pub(crate) struct AssignmentUpdate {
     /// All listed instances, including those with unreadable assignments.
     pub(crate) listed: BTreeSet<InstanceId>,
     pub(crate) assignments: Vec<Assignment>,
-    /// The origins of the assigned instances. Control nodes of earlier releases send none.
+    /// The origins of the assigned instances.
     pub(crate) origins: Vec<(InstanceId, Origin)>,
     pub(crate) removed: Vec<InstanceId>,
-    /// The storage that the slots of this node keep. None when it is unchanged, and below cluster version 5.
+    /// The storage that the slots of this node keep. None when it is unchanged.
     pub(crate) kept_volumes: Option<BTreeSet<String>>,
 }
 
@@ -108,8 +108,8 @@ impl Instances {
     pub(crate) fn assign(self: &Arc<Self>, assigned: AssignmentUpdate) {
         let mut state = self.state();
         // This comes first, so that the list is in effect when a task removes its instance.
-        if assigned.complete || assigned.kept_volumes.is_some() {
-            self.context.storage.set_kept(assigned.revision, assigned.kept_volumes);
+        if let Some(names) = assigned.kept_volumes {
+            self.context.storage.set_kept(assigned.revision, names);
         }
         self.context.disks.archive.add_origins(assigned.origins);
         for assignment in assigned.assignments {

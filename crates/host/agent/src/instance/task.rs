@@ -13,7 +13,7 @@ use std::sync::{Arc, Weak};
 use ring_runtime::{AnonymousVolumes, ExecSession, Observed, Runtime, RuntimeError, RuntimeErrorKind, now};
 use ring_state::InstanceReport;
 use ring_support::jitter;
-use ring_types::{Feature, Goal, InstanceId, Name, RuntimeKind, Span, Specification};
+use ring_types::{Goal, InstanceId, Name, RuntimeKind, Span, Specification};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::context::Context;
@@ -164,11 +164,9 @@ impl InstanceTask {
 
     fn decide<T>(&mut self, decision: impl FnOnce(&InstanceFacts<'_>) -> T) -> T {
         let since_boot = since_boot();
-        self.run_state.pins_images = self.context.cluster_version().has(Feature::PinnedImages);
         if self.context.host_shutdown.is_cancelled() {
             self.run_state.shutdown = self.run_state.shutdown.max(Shutdown::Begun);
         }
-        self.run_state.set_stores_data(self.context.stores_data());
         decision(&InstanceFacts {
             node: self.context.node,
             instance: self.instance,

@@ -1,30 +1,26 @@
 //! The event loop of one session: heartbeats, assignments, claims, reports and streams.
 
-mod released;
-
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::Stream;
 use futures::stream::{PollNext, select_with_strategy};
-use ring_proto::Wire as _;
+use ring_proto::Wire;
 use ring_proto::agent::v1::{
-    AgentMessage, ClaimReply, ClaimRequest, ControlMessage, ExecStart, Heartbeat, HeartbeatReply, IngressPart, NodeInfoUpdate,
-    ReportReply, ReportRequest, agent_message::Message as Ours, control_message::Message as Theirs,
+    AgentMessage, ClaimReply, ClaimRequest, ControlMessage, ExecStart, Heartbeat, IngressPart, NodeInfoUpdate, ReportReply,
+    ReportRequest, agent_message::Message as Ours, control_message::Message as Theirs,
 };
 use ring_runtime::Runtime;
 use ring_types::ingress::{IngressEntry, IngressUpdate};
 use ring_types::network::NetworkUpdate;
-use ring_types::{Epoch, InstanceId, NodeInfo};
+use ring_types::{InstanceId, NodeInfo};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::Instant;
 use tokio_stream::StreamExt as _;
-use tonic::Streaming;
 
 use super::addresses::Addresses;
 use super::exec::ExecSessions;
-use super::heartbeats::Heartbeats;
+use super::heartbeats::{Heartbeats, MAX_MISSED_HEARTBEATS};
 use super::leftovers::Leftovers;
 use super::requests::AgentRequests;
 use super::streams::Streams;
@@ -36,12 +32,8 @@ use crate::instance::instances::Instances;
 use crate::instance::outbox::ReportBatch;
 use crate::session::last_heartbeat::since_boot;
 
-/// Number of unanswered heartbeats that closes the session.
-const MAX_MISSED_HEARTBEATS: usize = 3;
 /// Delay before a failed claim or report is sent again.
 const RESEND_DELAY: Duration = Duration::from_millis(500);
-/// Limits of the heartbeat interval that a control node may request.
-const HEARTBEAT_LIMITS: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(30));
 
 /// One session after the welcome message.
 pub(super) struct SessionLoop {
@@ -55,7 +47,6 @@ pub(super) struct SessionLoop {
     leftovers: Leftovers,
     requests: AgentRequests,
     epoch: u64,
-    heartbeat_interval: Duration,
     pub(super) heartbeats: Heartbeats,
     sequence: u64,
     claim: InFlight<Vec<InstanceId>>,
@@ -110,8 +101,6 @@ impl SessionLoop {
         open: &OpenSession,
         info: watch::Receiver<NodeInfo>,
     ) -> Self {
-        let heartbeat_interval =
-            Duration::from_millis(open.welcome.heartbeat_interval_ms).clamp(HEARTBEAT_LIMITS.0, HEARTBEAT_LIMITS.1);
         let requests = AgentRequests::new(Arc::clone(&context), Arc::clone(&instances), open.logs.clone());
         Self {
             context,
@@ -124,7 +113,6 @@ impl SessionLoop {
             leftovers: Leftovers::new(&open.welcome),
             requests,
             epoch: open.welcome.epoch,
-            heartbeat_interval,
             heartbeats: Heartbeats::default(),
             sequence: 0,
             claim: InFlight::new(),
@@ -134,18 +122,14 @@ impl SessionLoop {
     }
 
     /// Runs until the session ends.
-    pub(super) async fn run(&mut self, mut inbound: Streaming<ControlMessage>, addresses: &mut Addresses) -> SessionEnd {
-        let mut ticks = interval(self.heartbeat_interval);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    pub(super) async fn run(&mut self, mut open: OpenSession, addresses: &mut Addresses) -> SessionEnd {
+        let mut ticks = open.heartbeat_ticks();
         let context = Arc::clone(&self.context);
         let mut info = self.info.clone();
         let (mut leaving, mut leave) = (None, context.drain_on_stop.requests());
-        if let Err(end) = self.repeat_info() {
-            return end;
-        }
         loop {
             let result = tokio::select! {
-                message = inbound.next() => self.handle_message(message, addresses),
+                message = open.inbound.next() => self.handle_message(message, addresses),
                 _ = ticks.tick() => self.tick(),
                 () = self.leftovers.cleared() => Ok(()),
                 () = context.outbox.changed() => {
@@ -222,8 +206,7 @@ impl SessionLoop {
             let batch = self.context.outbox.reports();
             if !batch.reports.is_empty() {
                 self.sequence += 1;
-                let level = self.context.cluster_version();
-                let reports = batch.reports.iter().map(|report| wire::report(report, level)).collect();
+                let reports = batch.reports.iter().map(Wire::to_wire).collect();
                 self.send(Ours::Report(ReportRequest { sequence: self.sequence, reports }))?;
                 self.report.begin(self.sequence, batch, timeout);
             }
@@ -242,7 +225,7 @@ impl SessionLoop {
             None => return Err(SessionEnd::Disconnected("the control node closed the session".into())),
         };
         match message {
-            Some(Theirs::Heartbeat(reply)) => self.heartbeat_answered(reply),
+            Some(Theirs::Heartbeat(reply)) => self.heartbeats.record_reply(reply, &self.context.last_heartbeat),
             Some(Theirs::Assignments(message)) => {
                 let assigned = wire::read_assignments(message)
                     .map_err(|reason| SessionEnd::Disconnected(format!("unreadable assignments: {reason}")))?;
@@ -285,15 +268,8 @@ impl SessionLoop {
                 self.execs.cancel(cancel.stream);
                 self.requests.cancel(cancel.stream);
             }
-            Some(Theirs::Goodbye(goodbye)) if goodbye.fatal => return Err(SessionEnd::NodeRemoved(goodbye.reason)),
-            Some(Theirs::Goodbye(goodbye)) => return Err(SessionEnd::Disconnected(format!("goodbye: {}", goodbye.reason))),
-            Some(Theirs::Welcome(welcome)) => {
-                self.context.cluster_version.store(welcome.level, Ordering::Relaxed);
-                self.instances.session_opened(Epoch(self.epoch));
-                self.repeat_info()?;
-            }
-            // A message type of a later release.
-            None => {}
+            Some(Theirs::Goodbye(goodbye)) => return Err(goodbye.into()),
+            Some(Theirs::Welcome(_)) | None => {}
         }
         Ok(())
     }
@@ -331,12 +307,6 @@ impl SessionLoop {
             self.context.ingress.update(update);
         }
         Ok(())
-    }
-
-    fn heartbeat_answered(&mut self, reply: HeartbeatReply) {
-        if let Some(sent) = self.heartbeats.receive(reply, since_boot()).filter(|_| !reply.no_leader) {
-            self.context.last_heartbeat.record_answer(sent);
-        }
     }
 
     fn claim_answered(&mut self, reply: ClaimReply) {

@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use ring_proto::agent::v1::{Heartbeat, HeartbeatReply};
 
-use crate::session::last_heartbeat::SinceBoot;
+use crate::session::last_heartbeat::{LastHeartbeat, SinceBoot, since_boot};
+
+/// Number of unanswered heartbeats that closes the session.
+pub(super) const MAX_MISSED_HEARTBEATS: usize = 3;
 
 #[derive(Default)]
 pub(super) struct Heartbeats {
@@ -48,8 +51,17 @@ impl Heartbeats {
         Heartbeat { sequence: self.answered + self.open.len() as u64, round_trip_ms, ..Heartbeat::default() }
     }
 
+    /// Records a contact with the cluster, unless the control node has no leader.
+    pub(super) fn record_reply(&mut self, reply: HeartbeatReply, last: &LastHeartbeat) {
+        if let Some(sent) = self.receive(reply, since_boot())
+            && !reply.no_leader
+        {
+            last.record_answer(sent);
+        }
+    }
+
     /// A reply also answers all earlier heartbeats. Returns the send time of the newest one that was still open.
-    pub(super) fn receive(&mut self, reply: HeartbeatReply, now: SinceBoot) -> Option<SinceBoot> {
+    fn receive(&mut self, reply: HeartbeatReply, now: SinceBoot) -> Option<SinceBoot> {
         let count = reply.sequence.saturating_sub(self.answered).min(self.open.len() as u64);
         let sent = self.open.drain(..count as usize).next_back()?;
         self.answered += count;

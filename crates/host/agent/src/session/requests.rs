@@ -159,9 +159,7 @@ async fn answer(context: &Arc<Context>, instances: &Instances, agent_request: &Q
             | About::Requests(_)
             | About::DeleteLogs(_),
         )
-        | None => {
-            Err(RequestError { error: "this agent does not support the request; upgrade the agent".into(), not_found: false })
-        }
+        | None => Err(RequestError { error: "this agent does not support the request".into(), not_found: false }),
     }
 }
 

@@ -7,12 +7,8 @@ use ring_proto::Wire as _;
 use ring_proto::agent::v1 as wire;
 use ring_proto::state::v1::Goal as WireGoal;
 use ring_runtime::{MountedFile, RegistryLogin, now};
-use ring_state::InstanceReport;
 use ring_types::image::ImageContents;
-use ring_types::{
-    DataFormat, DeploymentId, ExitOutcome, Feature, Generation, Goal, InstanceId, InstanceState, Name, Revision, Span,
-    Specification,
-};
+use ring_types::{DeploymentId, Generation, Goal, InstanceId, InstanceState, Name, Revision, Span, Specification};
 
 use crate::data::blobs::StoredImages;
 use crate::instance::desired::Assignment;
@@ -100,27 +96,6 @@ fn assignment(
         network_address: message.network_address.map(Into::into),
         host_suffix: message.host_suffix.map(ring_types::network::HostSuffix),
     })
-}
-
-/// Encodes a report for this cluster version. Versions below 4 do not support command errors, and those below 6 no causes.
-pub(super) fn report(report: &InstanceReport, level: DataFormat) -> ring_proto::state::v1::InstanceReport {
-    let mut report = report.clone();
-    if let Some(exit) = report.exit.as_mut().filter(|_| !level.has(Feature::CommandError))
-        && let ExitOutcome::CommandError { code, .. } = exit.outcome
-    {
-        exit.outcome = ExitOutcome::Code(code);
-    }
-    if !level.has(Feature::TypedCauses) {
-        (report.obstacle, report.pull) = (None, None);
-    }
-    if !level.has(Feature::Problems) {
-        report.memory_kills = 0;
-    }
-    report.local_image &= level.has(Feature::JobImages);
-    if !level.has(Feature::Interruptions) {
-        report.drop_interruption();
-    }
-    report.to_wire()
 }
 
 /// Reads the answer to a claim.

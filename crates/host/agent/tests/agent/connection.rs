@@ -94,3 +94,29 @@ async fn a_session_without_a_leader_does_not_prevent_a_stop_on_disconnect() {
     host.plane.state().faults.no_leader = true;
     host.plane.reaches(instance, InstanceState::Exited).await;
 }
+
+#[tokio::test]
+async fn with_another_format_the_agent_only_sends_heartbeats_and_loses_no_exit() {
+    let mut host = Host::new().await;
+    host.start();
+    let (exits, runs) = (host.plane.assign(1), host.plane.assign(2));
+    host.plane.reaches(exits, InstanceState::Running).await;
+    host.plane.reaches(runs, InstanceState::Running).await;
+    host.plane.state().format = ring_types::DataFormat(ring_types::DataFormat::CURRENT.0 - 1);
+    host.plane.cut();
+    host.plane.wait("a session with the other format", |state| state.sessions == 2).await;
+    host.runtime.finish(exits, ring_types::ExitOutcome::Code(3));
+    host.records(exits, |record| record.exit.is_some()).await;
+    host.plane.set_goal(runs, ring_types::Goal::Remove);
+    let new = host.plane.assign(3);
+    let heartbeats = host.plane.state().heartbeats;
+    host.plane.wait("more heartbeats", |state| state.heartbeats > heartbeats + 5).await;
+    let states = [exits, runs, new].map(|instance| host.plane.known(instance).state);
+    assert_eq!(states, [InstanceState::Running, InstanceState::Running, InstanceState::Assigned]);
+    assert!(matches!(host.runtime.observed(runs), ring_runtime::Observed::Running { .. }));
+
+    host.plane.state().format = ring_types::DataFormat::CURRENT;
+    host.plane.cut();
+    host.plane.reaches(exits, InstanceState::Exited).await;
+    assert_eq!(host.plane.known(exits).outcome, Some(ring_types::ExitOutcome::Code(3)));
+}

@@ -40,12 +40,10 @@ fn folder(path: &Path) -> Specification {
     worker(vec![mount(VolumeKind::Bind, path.to_str().unwrap())])
 }
 
-/// A host in a cluster of this version. Its image declares a volume.
-async fn host_of(spec: Specification, version: u32) -> Host {
+/// A host whose image declares a volume.
+async fn host_of(spec: Specification) -> Host {
     let mut host = Host::of(spec).await;
     host.runtime.script_default(FakeScript { image_volumes: vec!["/image".to_owned()], ..FakeScript::default() });
-    host.plane.state().level = version;
-    host.plane.state().kept = (version >= 5).then(Vec::new);
     host.start();
     host.plane.wait("the first session", |state| state.sessions > 0).await;
     host
@@ -116,7 +114,7 @@ async fn starts(host: &Host, number: u128) {
 
 #[tokio::test]
 async fn a_slot_keeps_its_anonymous_volumes_until_the_cluster_releases_them() {
-    let mut host = host_of(worker(vec![mount(VolumeKind::Volume, "")]), 5).await;
+    let mut host = host_of(worker(vec![mount(VolumeKind::Volume, "")])).await;
     let first = running(&host, 1).await;
     let volumes = reported(&host, first);
     assert_eq!(volumes.keys().collect::<Vec<_>>(), ["/data", "/image"]);
@@ -140,7 +138,7 @@ async fn a_slot_keeps_its_anonymous_volumes_until_the_cluster_releases_them() {
 
 #[tokio::test]
 async fn storage_stays_while_an_instance_has_it_or_the_list_is_missing_or_outdated() {
-    let mut host = host_of(worker(Vec::new()), 5).await;
+    let mut host = host_of(worker(Vec::new())).await;
     let (first, second) = (running(&host, 1).await, running(&host, 2).await);
     let (kept, in_use) = (reported(&host, first), reported(&host, second));
     keep(&host, &kept);
@@ -161,7 +159,7 @@ async fn storage_stays_while_an_instance_has_it_or_the_list_is_missing_or_outdat
 
 #[tokio::test]
 async fn kept_storage_survives_the_loss_of_the_agents_files() {
-    let mut host = host_of(worker(Vec::new()), 5).await;
+    let mut host = host_of(worker(Vec::new())).await;
     let instance = running(&host, 1).await;
     let volumes = reported(&host, instance);
     keep(&host, &volumes);
@@ -175,21 +173,19 @@ async fn kept_storage_survives_the_loss_of_the_agents_files() {
 }
 
 #[tokio::test]
-async fn jobs_and_older_clusters_delete_anonymous_volumes_with_the_instance() {
-    for (spec, version) in [(job(), 5), (worker(Vec::new()), 4)] {
-        let host = host_of(spec, version).await;
-        let instance = running(&host, 1).await;
-        assert_eq!(host.runtime.storage().len(), 1);
-        assert!(version < 5 || reported(&host, instance).is_empty());
-        host.plane.set_goal(instance, Goal::Remove);
-        host.plane.reaches(instance, InstanceState::Removed).await;
-        assert_eq!(host.runtime.storage(), BTreeSet::new());
-    }
+async fn a_job_deletes_its_anonymous_volumes_with_the_instance() {
+    let host = host_of(job()).await;
+    let instance = running(&host, 1).await;
+    assert_eq!(host.runtime.storage().len(), 1);
+    assert!(reported(&host, instance).is_empty());
+    host.plane.set_goal(instance, Goal::Remove);
+    host.plane.reaches(instance, InstanceState::Removed).await;
+    assert_eq!(host.runtime.storage(), BTreeSet::new());
 }
 
 #[tokio::test]
 async fn an_upgrade_reports_the_volumes_of_running_and_exited_instances() {
-    let mut host = host_of(worker(Vec::new()), 4).await;
+    let mut host = host_of(worker(Vec::new())).await;
     let (runs, exits) = (running(&host, 1).await, running(&host, 2).await);
     host.stop().await;
     // The records of an older release have no volumes.
@@ -205,22 +201,19 @@ async fn an_upgrade_reports_the_volumes_of_running_and_exited_instances() {
     }
     drop(ledger);
     host.runtime.finish(exits, ExitOutcome::Code(1));
+    host.plane.state().reports.clear();
     host.start();
     host.plane.reaches(exits, InstanceState::Exited).await;
     assert_eq!(reported(&host, exits).len(), 1);
 
-    host.records(runs, |record| !record.volumes.is_empty()).await;
-    host.plane.state().reports.clear();
-    host.plane.state().level = 5;
-    host.plane.cut();
-    host.plane.wait("the volumes", |state| state.reports.iter().any(|report| report.instance == runs)).await;
+    host.plane.wait("the volumes", |state| state.reports.iter().any(|one| one.instance == runs && !one.volumes.is_empty())).await;
     assert_eq!((reported(&host, runs).len(), host.runtime.starts(runs)), (1, 1));
     assert!(matches!(host.runtime.observed(runs), Observed::Running { .. }));
 }
 
 #[tokio::test]
 async fn pruned_volumes_block_the_start() {
-    let host = host_of(worker(vec![mount(VolumeKind::Volume, "pages")]), 5).await;
+    let host = host_of(worker(vec![mount(VolumeKind::Volume, "pages")])).await;
     let first = running(&host, 1).await;
     let volumes = reported(&host, first);
     remove(&host, first).await;
@@ -237,7 +230,7 @@ async fn a_folder_without_its_disk_blocks_the_start_and_an_emptied_one_does_not(
     let root = tempfile::tempdir().unwrap();
     let (path, disk) = (root.path().join("data"), root.path().join("disk"));
     fs::create_dir(&path).unwrap();
-    let mut host = host_of(folder(&path), 5).await;
+    let mut host = host_of(folder(&path)).await;
     starts(&host, 1).await;
     host.plane.state().claim.used_data = vec!["/data".to_owned()];
     starts(&host, 2).await;
@@ -261,7 +254,7 @@ async fn a_folder_without_its_disk_blocks_the_start_and_an_emptied_one_does_not(
 async fn an_instance_with_data_waits_for_the_instances_that_the_cluster_has_given_up() {
     let root = tempfile::tempdir().unwrap();
     for is_unassigned in [true, false] {
-        let host = host_of(folder(root.path()), 5).await;
+        let host = host_of(folder(root.path())).await;
         host.runtime.script_default(FakeScript { ignores_term: true, ..FakeScript::default() });
         let old = running(&host, 1).await;
         if is_unassigned {
@@ -282,7 +275,7 @@ async fn an_instance_with_data_waits_for_the_instances_that_the_cluster_has_give
 
 #[tokio::test]
 async fn an_instance_without_data_does_not_wait() {
-    let host = host_of(worker(Vec::new()), 5).await;
+    let host = host_of(worker(Vec::new())).await;
     host.runtime.script_default(FakeScript { ignores_term: true, ..FakeScript::default() });
     let old = running(&host, 1).await;
     host.plane.forget(old);

@@ -25,17 +25,3 @@ async fn an_instance_receives_its_index_and_its_gpus() {
         assert_eq!(workload.environment[name], value);
     }
 }
-
-#[tokio::test]
-async fn the_agent_repeats_its_gpus_when_the_cluster_can_store_them() {
-    let mut host = Host::new().await;
-    host.rules.gpus = Gpus::new(ids()).unwrap();
-    host.start();
-    host.plane.wait("a heartbeat", |state| state.heartbeats > 0).await;
-    host.plane.state().level = 4;
-    host.plane.push(Message::Welcome(Welcome { level: 4, ..Welcome::default() }));
-    host.plane.wait("an update in the session", |state| state.infos.len() > state.sessions as usize).await;
-    host.plane.cut();
-    host.plane.wait("an update in the next session", |state| state.infos.len() > state.sessions as usize + 1).await;
-    assert!(host.plane.state().infos.iter().all(|info| info.gpus == ids()));
-}

@@ -7,10 +7,8 @@ use ring_types::{ExitOutcome, Goal, InstanceId, InstanceState, StartFailure};
 
 use crate::host::{Host, job};
 
-/// A host whose cluster records image digests.
 async fn host() -> Host {
     let mut host = Host::new().await;
-    host.plane.state().level = 4;
     host.start();
     host
 }

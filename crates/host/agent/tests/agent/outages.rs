@@ -45,7 +45,6 @@ fn tcp(port: u16) -> CheckSpec {
 async fn running(health_checks: Vec<CheckSpec>) -> (Host, InstanceId) {
     let mut host = Host::of(Specification { kind: Kind::Worker, network: NetworkMode::Host, health_checks, ..job() }).await;
     host.runtime.script_default(FakeScript { visible_process: true, ..FakeScript::default() });
-    host.plane.state().level = 5;
     host.start();
     let instance = host.plane.assign(1);
     host.plane.reaches(instance, InstanceState::Running).await;

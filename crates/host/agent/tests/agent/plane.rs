@@ -75,10 +75,9 @@ pub(crate) struct State {
     pub(crate) leaves: Vec<u64>,
     pub(crate) epoch: u64,
     pub(crate) boot: String,
-    /// Cluster version. From 4 on, the first reported digest applies to all instances.
-    pub(crate) level: u32,
+    pub(crate) format: ring_types::DataFormat,
     /// The kept volumes of a complete set.
-    pub(crate) kept: Option<Vec<String>>,
+    pub(crate) kept: Vec<String>,
     /// Further fields of each claim.
     pub(crate) claim: ClaimResult,
     pub(crate) revision: u64,
@@ -350,11 +349,8 @@ impl Plane {
     }
 
     fn report(&self, request: ReportRequest) -> Option<ReportReply> {
-        if self.state().level >= 4 {
-            let preparing =
-                |report: &&ring_proto::state::v1::InstanceReport| report.started_at.is_none() && report.exit.is_none();
-            self.pin(request.reports.iter().filter(preparing).find_map(|report| report.image_digest.as_ref()));
-        }
+        let preparing = |report: &&ring_proto::state::v1::InstanceReport| report.started_at.is_none() && report.exit.is_none();
+        self.pin(request.reports.iter().filter(preparing).find_map(|report| report.image_digest.as_ref()));
         let mut guard = self.state();
         let state = &mut *guard;
         for report in request.reports {
@@ -387,9 +383,10 @@ impl Plane {
         let listed = state.instances.iter().filter(|(_, known)| !stale || known.since == 0);
         let assignments = listed.map(|(instance, known)| self.assignment(*instance, known)).collect();
         let control_addresses = vec![self.address.to_string()];
-        let (node_name, level) = ("node-1".into(), state.level);
-        let welcome = Welcome { epoch, heartbeat_interval_ms: 50, control_addresses, node_name, level, ..Welcome::default() };
-        let kept_volumes = state.kept.clone().map(|names| KeptVolumes { names });
+        let node_name = "node-1".into();
+        let format = state.format.0;
+        let welcome = Welcome { epoch, heartbeat_interval_ms: 50, control_addresses, node_name, format, ..Welcome::default() };
+        let kept_volumes = Some(KeptVolumes { names: state.kept.clone() });
         let complete = Assignments { kept_volumes, revision, complete: true, assignments, removed: Vec::new() };
         for message in [Ours::Welcome(welcome), Ours::Assignments(complete)] {
             push.try_send(Ok(ControlMessage { message: Some(message) })).unwrap();

@@ -138,7 +138,7 @@ impl Rules {
         [
             ("raw", self.chain()),
             ("filter", self.chain()),
-            ("filter", crate::released::host_chain(&self.chain())),
+            ("filter", crate::migrate::host_chain(&self.chain())),
             ("filter", self.input_chain()),
             ("nat", self.dns_chain()),
             ("nat", self.chain()),

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use ring_types::{ClusterId, MemberId, NodeId};
+use ring_types::{ClusterId, DataFormat, MemberId, NodeId};
 use serde::Deserialize;
 
 use super::ssh::Ssh;
@@ -67,14 +67,11 @@ pub(super) struct Facts {
 pub(super) enum Flag {
     /// The program is in `/usr/bin`.
     Package,
-    VersionHold,
     RebootRequired,
     /// Its shutdown has begun, or is about to.
     Stopping,
     /// An interrupted `ring host reboot --all` has not reached this host.
     RebootPending,
-    /// The running service knows the commands of `ring host`.
-    CurrentProgram,
 }
 
 impl Facts {
@@ -102,11 +99,9 @@ impl Facts {
     pub(super) fn has(&self, flag: Flag) -> bool {
         let key = match flag {
             Flag::Package => "package",
-            Flag::VersionHold => "hold",
             Flag::RebootRequired => "reboot-required",
             Flag::Stopping => "stopping",
             Flag::RebootPending => "reboot-pending",
-            Flag::CurrentProgram => "level",
         };
         self.lines.get(key).is_some()
     }
@@ -119,6 +114,11 @@ impl Facts {
     /// As a service, or in another way.
     pub(super) fn runs_ring(&self) -> bool {
         self.pid.is_some() || self.lines.get("in-use").is_some()
+    }
+
+    /// The data format of the running service.
+    pub(super) fn format(&self) -> Option<DataFormat> {
+        self.lines.get("level")?.parse().ok().map(DataFormat)
     }
 
     /// The generation of the cluster that its agent follows.

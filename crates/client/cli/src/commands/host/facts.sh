@@ -22,7 +22,6 @@ fact "generation=$(cat "$data/agent/cluster-generation" 2>/dev/null || echo 1)"
 for lock in "$data/agent/lock" "$data/store/lock"; do
     ! grep -qs ":$(stat -c %i "$lock" 2>/dev/null || echo none) " /proc/locks || fact in-use=
 done
-[ ! -e "$data/upgrade-hold" ] || fact hold=
 [ -e /usr/local/bin/ring ] || [ ! -e /usr/bin/ring ] || fact package=
 for unit in ring-server ring-agent; do
     if [ "$(systemctl is-active $unit 2>/dev/null)" = active ]; then

@@ -166,11 +166,7 @@ impl Baseline {
         NodeDetails { node, problems, .. }: &NodeDetails,
     ) -> Result<Option<String>, ClientError> {
         // A node stays `ready` during a short restart, so only an answer through its session proves that the agent is back.
-        let answers = async || match client.node_disks(Some(node.id)).await {
-            Err(error) if matches!(error.status(), Some(400 | 404)) => Ok(true),
-            disks => disks.map(|disks| !disks.is_empty()),
-        };
-        if node.status != NodeStatus::Ready || !answers().await? {
+        if node.status != NodeStatus::Ready || client.node_disks(Some(node.id)).await?.is_empty() {
             return Ok(Some("its agent has not connected".to_owned()));
         }
         if self.was_schedulable && node.drain.is_some_and(|drain| drain.until_return) {

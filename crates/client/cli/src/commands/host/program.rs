@@ -6,6 +6,7 @@ use std::io::Read as _;
 
 use bytes::Bytes;
 use clap::Args;
+use ring_types::DataFormat;
 use sha2::{Digest as _, Sha256};
 
 use super::facts::Lines;
@@ -41,8 +42,6 @@ impl Program {
 /// What an uploaded program says about itself.
 pub(super) struct Staged {
     pub(super) version: semver::Version,
-    /// The highest cluster version that it supports.
-    pub(super) level: u32,
     origin: String,
 }
 
@@ -126,19 +125,21 @@ impl Programs {
             lines.get("version").and_then(|text| text.parse().ok()).zip(lines.get("level").and_then(|text| text.parse().ok()));
         let (version, level) =
             described.ok_or_else(|| host.error("the release is older than `ring host`", "name a newer one with --from"))?;
-        Ok(Staged { version, level, origin: origin.clone() })
+        let format = DataFormat(level);
+        // This program could not use the cluster afterwards.
+        if format != DataFormat::CURRENT {
+            let problem = format!("ring {version} has data format {format}, and this command line has {}", DataFormat::CURRENT);
+            return Err(host.error(problem, "use the command line of the release that you install"));
+        }
+        Ok(Staged { version, origin: origin.clone() })
     }
 }
 
 impl Staged {
-    /// An older program cannot read the data of the cluster.
-    pub(super) fn check_not_older(&self, host: &Host, running: &str, level: u32) -> Result<(), CliError> {
+    pub(super) fn check_not_older(&self, host: &Host, running: &str) -> Result<(), CliError> {
         let hint = "use a newer ring, or name a newer release with --from; docs/reference/upgrade.md describes a downgrade";
         if running.parse().is_ok_and(|running: semver::Version| self.version.cmp_precedence(&running).is_lt()) {
             return Err(host.error(format!("{self} is older than {running} in the cluster"), hint));
-        }
-        if self.level < level {
-            return Err(host.error(format!("{self} supports cluster version {}, and the cluster has {level}", self.level), hint));
         }
         Ok(())
     }

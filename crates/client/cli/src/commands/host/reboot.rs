@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{ArgGroup, Args};
 use ring_api::client::Client;
 use ring_config::PLANNED_REBOOT_FILE;
-use ring_types::{Feature, Kind, Span, SubjectKind, counted};
+use ring_types::{DataFormat, Kind, Span, SubjectKind, counted};
 use tokio::time::{Instant, sleep};
 
 use super::downtime::{Interrupted, interrupted, running_jobs};
@@ -110,7 +110,7 @@ async fn make_plan<'a>(
         } else if args.if_required && !host.facts.has(Flag::RebootRequired) {
             plan.keep(&roles.name, "needs no reboot");
         } else {
-            checks.push(check_program(fleet, roles, host));
+            checks.push(check_program(roles, host));
             due.push(*roles);
         }
     }
@@ -162,9 +162,9 @@ async fn end_silences(client: &Client, records: &Records) -> Result<(), CliError
     if targets.is_empty() { Ok(()) } else { records.change(|all| all.silences.clear()) }
 }
 
-/// An older agent neither drains its node nor stops its databases cleanly.
-fn check_program(fleet: &Fleet, roles: &Roles, host: &Host) -> Result<(), CliError> {
-    let is_current = host.facts.has(Flag::CurrentProgram) && fleet.status.level >= Feature::ShutdownDrain.version().0;
+/// An agent with another data format cannot drain its node.
+fn check_program(roles: &Roles, host: &Host) -> Result<(), CliError> {
+    let is_current = host.facts.format() == Some(DataFormat::CURRENT);
     let problem = "its service cannot move workers before a reboot";
     (is_current || roles.is_down()).then_some(()).ok_or_else(|| host.error(problem, "run first: ring host upgrade"))
 }

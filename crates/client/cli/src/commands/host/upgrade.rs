@@ -1,11 +1,12 @@
 //! `ring host upgrade`: installs another program on one host after the other.
 
+mod new_format;
+
 use std::time::Duration;
 
 use clap::Args;
 use ring_api::client::Client;
-use ring_config::VERSION_HOLD_FILE;
-use ring_types::{Span, counted};
+use ring_types::{DataFormat, Span, counted};
 
 use super::facts::{Facts, Flag};
 use super::fleet::{Connected, Fleet, Roles};
@@ -15,7 +16,6 @@ use super::program::{Programs, SourceArgs, Staged};
 use super::records::Records;
 use super::remote::{Host, Job, Run, UNCHANGED, all_or_none, for_each};
 use super::ssh::{Access, SshArgs};
-use crate::commands::poll::poll;
 use crate::commands::snapshot;
 use crate::completion::{NamesOf, names};
 use crate::context::Context;
@@ -24,12 +24,10 @@ use crate::output::{Reply, print_note};
 
 /// A program that crashes soon after its start must not reach a second control node.
 const OBSERVATION: Duration = Duration::from_secs(5);
-/// The leader looks for a higher cluster version every two seconds.
-const RAISE_TIME: Span = Span::seconds(10);
 
 #[derive(Debug, Args)]
 pub(crate) struct Upgrade {
-    /// Names of nodes or control nodes; the cluster version then stays until an upgrade of all hosts [default: all]
+    /// Names of nodes or control nodes; a new data format needs all [default: all]
     #[arg(value_name = "NAME", add = names(NamesOf::Nodes))]
     hosts: Vec<String>,
     #[command(flatten)]
@@ -48,10 +46,18 @@ pub(crate) struct Upgrade {
 
 pub(super) async fn run(context: &Context, args: &Upgrade, runs_nodes: bool) -> Result<Reply, CliError> {
     let (client, records) = (context.client()?, Records::of(context, &context.target()?.context));
-    let (run, fleet) = (Run::new(Access::new(&args.ssh)?, "upgrade"), sound_fleet(&client).await?);
+    let run = Run::new(Access::new(&args.ssh)?, "upgrade");
+    let changes_format = !new_format::has_current_format(&client).await;
+    let reader = if changes_format { client.any_format() } else { client.clone() };
+    // A control node that waits for the new format does not answer, so only SSH shows its state.
+    let fleet = if changes_format { Fleet::read(&reader).await? } else { sound_fleet(&client).await? };
     let selected = fleet.select(&records, &args.hosts)?;
-    let is_complete = selected.len() == fleet.all.len();
-    let (down, selected): (Vec<_>, Vec<_>) = selected.into_iter().partition(|one| one.is_down() && args.hosts.is_empty());
+    if changes_format && selected.len() < fleet.all.len() {
+        let problem = format!("the cluster has data format {}, and this program has {}", fleet.status.level, DataFormat::CURRENT);
+        return Err(CliError::failed(problem, "a new format needs all hosts, so run `ring host upgrade` without names"));
+    }
+    let is_skipped = |one: &&Roles| one.is_down() && one.member.is_none() && args.hosts.is_empty();
+    let (down, selected): (Vec<_>, Vec<_>) = selected.into_iter().partition(is_skipped);
     let connected = fleet.open(&run, &records, &selected).await?;
     let programs = Programs::load(&args.source, runs_nodes, connected.0.values()).await?;
     let staged = for_each(&selected, async |roles| stage(&fleet, &programs, roles, connected.get(roles)?).await).await;
@@ -74,34 +80,37 @@ pub(super) async fn run(context: &Context, args: &Upgrade, runs_nodes: bool) -> 
     for roles in &down {
         plan.keep(&roles.name, "is skipped, because it is down");
     }
-    let raises =
-        staged.iter().flatten().any(|one| one.level > fleet.status.level) || fleet.status.level < fleet.status.level_of_release;
-    if is_complete && raises && (!due.is_empty() || connected.0.values().any(|host| host.facts.has(Flag::VersionHold))) {
+    if changes_format {
+        let formats = format!("from format {} to {}", fleet.status.level, DataFormat::CURRENT);
         plan.change(
             "cluster",
-            format!("raise the cluster version from {} at the end; then only the snapshot leads back", fleet.status.level),
+            format!("migrate the data {formats}, with a pause of a few seconds; only the snapshot leads back"),
         );
     }
     let steps = async {
         if !restarted.is_empty() {
             let file = records.new_snapshot_file()?;
-            snapshot::to_file(&client, &file).await?;
+            snapshot::to_file(&reader, &file).await?;
             print_note(&format!("snapshot saved to {}", file.display()));
+        }
+        let step = Step { client: &client, programs: &programs, connected: &connected, limit: args.timeout };
+        if changes_format {
+            step.change_format(&fleet, &restarted).await?;
         }
         // An interrupted run has not seen the result of its last host.
         for (roles, _) in &current {
             Baseline::default().wait(&client, roles, args.timeout).await?;
         }
-        let step = Step { client: &client, programs: &programs, connected: &connected, limit: args.timeout };
-        for (index, roles) in restarted.iter().enumerate() {
-            step.upgrade(roles, index == 0).await?;
+        if !changes_format {
+            for (index, roles) in restarted.iter().enumerate() {
+                step.upgrade(roles, index == 0).await?;
+            }
         }
         let reply = Reply::line(format!("{} upgraded, {} already current", counted(restarted.len(), "host"), current.len()));
         let skipped = down
             .iter()
             .map(|one| format!("{0} is down and was not upgraded; when it is back, run: ring host upgrade {0}", one.name));
-        let note = if is_complete { end_hold(&client, &connected).await? } else { held_note(&client).await? };
-        Ok(note.into_iter().fold(reply, Reply::note).warn(skipped).exit(u8::from(!down.is_empty())))
+        Ok(reply.warn(skipped).exit(u8::from(!down.is_empty())))
     };
     plan.run(&args.plan, steps).await
 }
@@ -117,7 +126,7 @@ async fn stage(fleet: &Fleet, programs: &Programs, roles: &Roles, host: &Host) -
     }
     let staged = programs.stage(host).await?;
     let running = roles.node.as_ref().map_or(&fleet.status.server_version, |node| &node.agent_version);
-    staged.check_not_older(host, running, fleet.status.level).map(|()| Some(staged))
+    staged.check_not_older(host, running).map(|()| Some(staged))
 }
 
 struct Step<'a> {
@@ -132,11 +141,8 @@ impl Step<'_> {
         let host = self.connected.get(roles)?;
         sound_fleet(self.client).await?;
         let baseline = Baseline::take(self.client, roles).await?;
-        self.connected.check_locks()?;
-        host.say(&format!("restarting the {} with the new program", roles.kind()));
-        // The installation itself returns to the previous files if the service does not start.
-        host.install("the upgrade has failed, and stops at this host", Job::default().word("--hold-version")).await?;
-        let failure = match self.prove(host, roles, &baseline, is_first || roles.member.is_some()).await {
+        self.restart(roles).await?;
+        let failure = match self.prove(roles, &baseline, is_first || roles.member.is_some()).await {
             Err(failure) if !matches!(failure, CliError::Interrupted) => failure.report(),
             result => return result.inspect(|()| host.say("upgraded")),
         };
@@ -148,9 +154,28 @@ impl Step<'_> {
         Err(CliError::Failed { message, details: [vec![failure.message], failure.details].concat(), hint: failure.hint })
     }
 
-    async fn prove(&self, host: &Host, roles: &Roles, baseline: &Baseline, observes: bool) -> Result<(), CliError> {
+    async fn restart(&self, roles: &Roles) -> Result<(), CliError> {
+        let host = self.connected.get(roles)?;
+        self.connected.check_locks()?;
+        host.say(&format!("restarting the {} with the new program", roles.kind()));
+        // The installation itself returns to the previous files if the service does not start.
+        host.install("the upgrade has failed, and stops at this host", &Job::default()).await
+    }
+
+    async fn prove(&self, roles: &Roles, baseline: &Baseline, observes: bool) -> Result<(), CliError> {
+        self.observe(roles, baseline.wait(self.client, roles, self.limit), observes).await
+    }
+
+    /// Fails unless the host keeps running the new program until `wait` ends. `observes` extends that to [`OBSERVATION`].
+    async fn observe(
+        &self,
+        roles: &Roles,
+        wait: impl Future<Output = Result<(), CliError>>,
+        observes: bool,
+    ) -> Result<(), CliError> {
+        let host = self.connected.get(roles)?;
         let (first, observed) = (Facts::read(&host.ssh).await?.pid, tokio::time::Instant::now() + OBSERVATION);
-        baseline.wait(self.client, roles, self.limit).await?;
+        wait.await?;
         if observes {
             tokio::time::sleep_until(observed).await;
         }
@@ -165,29 +190,4 @@ impl Step<'_> {
             .then_some(())
             .ok_or_else(|| host.error("the service runs another program", hint))
     }
-}
-
-async fn held_note(client: &Client) -> Result<Option<String>, CliError> {
-    let status = client.cluster().await?;
-    let is_behind = status.level < status.level_of_release;
-    Ok(is_behind.then(|| format!("the cluster version stays {} until you run `ring host upgrade` for all hosts", status.level)))
-}
-
-async fn end_hold(client: &Client, connected: &Connected) -> Result<Option<String>, CliError> {
-    let before = client.cluster().await?.level;
-    let controls = connected.0.values().filter(|host| host.facts.identity.as_ref().is_some_and(|one| one.member.is_some()));
-    for host in controls {
-        host.ssh
-            .run("cannot end the hold of the cluster version", &format!("rm -f {}", host.data_path(VERSION_HOLD_FILE)))
-            .await?;
-    }
-    let raised = poll(
-        Some(RAISE_TIME),
-        async || client.cluster().await,
-        |status, _| Ok((status.level >= status.level_of_release).then_some(status.level)),
-    );
-    Ok(match raised.await? {
-        Some(level) => (level > before).then(|| format!("the cluster version is now {level}")),
-        None => Some(format!("the cluster version is still {before}, as with server.upgrade.hold; see: ring status")),
-    })
 }

@@ -61,7 +61,6 @@ impl World {
             api_address: String::new(),
             admin: UserId(Uuid::from_u128(2)),
             admin_password_hash: String::new(),
-            level: ring_state::SUPPORTED_VERSION,
         }));
         world.configure(|settings| {
             settings.acme_directory = Some("https://one.invalid/directory".to_owned());

@@ -7,7 +7,7 @@ use ring_runtime::{Observed, Runtime, RuntimeError, RuntimeErrorKind};
 use ring_support::jitter;
 use tokio::time::timeout;
 
-use super::{Kept, KnownVolume, Storage};
+use super::{KnownVolume, Storage};
 use crate::context::Context;
 use crate::instance::instances::Instances;
 
@@ -24,7 +24,7 @@ pub(crate) async fn clean_up(context: Arc<Context>, instances: Arc<Instances>) -
         }
         // A full disk must not prevent the deletion, so only the second result counts.
         storage.known.save().await;
-        let swept = join_all(context.runtimes.values().map(|runtime| storage.sweep(&**runtime, &context, &instances))).await;
+        let swept = join_all(context.runtimes.values().map(|runtime| storage.sweep(&**runtime, &instances))).await;
         let is_saved = storage.known.save().await;
         failures = if is_saved && !swept.contains(&false) { 0 } else { failures + 1 };
     }
@@ -32,12 +32,12 @@ pub(crate) async fn clean_up(context: Arc<Context>, instances: Arc<Instances>) -
 
 impl Storage {
     /// Deletes the unneeded storage of one runtime. Returns false when a later call has to try again.
-    async fn sweep(&self, runtime: &dyn Runtime, context: &Context, instances: &Instances) -> bool {
+    async fn sweep(&self, runtime: &dyn Runtime, instances: &Instances) -> bool {
         let mut volumes = self.known.lock().volumes.clone();
         volumes.retain(|_, volume| volume.runtime == runtime.kind());
         let mut is_complete = true;
         for (name, volume) in volumes {
-            let Err(error) = self.sweep_volume(&name, &volume, (runtime, context, instances)).await else { continue };
+            let Err(error) = self.sweep_volume(&name, &volume, runtime, instances).await else { continue };
             tracing::debug!(storage = name, %error, "cannot delete an anonymous volume");
             is_complete = false;
             if error.kind == RuntimeErrorKind::Unavailable {
@@ -51,7 +51,8 @@ impl Storage {
         &self,
         name: &str,
         volume: &KnownVolume,
-        (runtime, context, instances): (&dyn Runtime, &Context, &Instances),
+        runtime: &dyn Runtime,
+        instances: &Instances,
     ) -> Result<(), RuntimeError> {
         for user in volume.users.iter().filter(|user| instances.is_removed(**user)) {
             // After the loss of the ledger, an instance can exist before it has a task.
@@ -65,16 +66,11 @@ impl Storage {
             return Ok(());
         }
         // The list is read after the instances, so it is at least as new as the message that removed the last of them.
-        let must_delete = match &*self.kept() {
-            Kept::Names(names) if !names.contains(name) => true,
-            // The runtime has deleted the volume with its instance.
-            Kept::Unsupported if !context.stores_data() => false,
-            Kept::Names(_) | Kept::Unsupported | Kept::Unknown => return Ok(()),
-        };
-        if must_delete {
-            runtime.delete_storage(name).await?;
-            tracing::info!(storage = name, runtime = %volume.runtime, "deleted an anonymous volume that no slot keeps");
+        if self.kept().as_ref().is_none_or(|names| names.contains(name)) {
+            return Ok(());
         }
+        runtime.delete_storage(name).await?;
+        tracing::info!(storage = name, runtime = %volume.runtime, "deleted an anonymous volume that no slot keeps");
         self.known.lock().volumes.remove(name);
         Ok(())
     }

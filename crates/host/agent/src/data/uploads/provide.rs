@@ -22,7 +22,7 @@ pub(crate) async fn provide(
     let mut spec = Arc::clone(&workload.spec);
     for (number, mount, upload) in uploads(&workload.spec) {
         let image = context.blobs.image(&spec.namespace, &upload.image, images);
-        let image = image.ok_or_else(|| failed(mount, "the claim lacks its files: upgrade the control nodes"))?;
+        let image = image.ok_or_else(|| failed(mount, "the claim lacks its files"))?;
         let unpacked = context.uploads.find(&spec.namespace, mount)?;
         context.uploads.download(&unpacked, image, mount).await?;
         let source = if !mount.is_plain_upload() {

@@ -14,14 +14,14 @@ use ring_types::{
 
 use super::job::{CANCELLED, Job};
 use super::pipe::Input;
-use super::{Result, UNSUPPORTED, dump, folder, marks, pause};
+use super::{INCOMPLETE, Result, dump, folder, marks, pause};
 
 /// A check reads one of this many parts of the stored data.
 const CHECK_PARTS: u32 = 10;
 
 pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), request: Backup, mut input: Input) -> Result<()> {
-    let policy = BackupPolicy::from_wire(request.policy.ok_or(UNSUPPORTED)?)?;
-    let place = request.repository.ok_or(UNSUPPORTED)?;
+    let policy = BackupPolicy::from_wire(request.policy.ok_or(INCOMPLETE)?)?;
+    let place = request.repository.ok_or(INCOMPLETE)?;
     let _only_writer = lock(job, &place)?;
     let (runtime, folder) = job.wait(folder::find(&job.context, volume))??;
     marks::check_current(&folder.path, data)?;
@@ -96,7 +96,7 @@ fn last_trusted_dump(repository: &Repository, content: Option<VolumeId>) -> Resu
 }
 
 pub(super) fn forget(job: &Job, request: Forget) -> Result<()> {
-    let place = request.repository.ok_or(UNSUPPORTED)?;
+    let place = request.repository.ok_or(INCOMPLETE)?;
     let _only_writer = lock(job, &place)?;
     let deleted = open(job, &place)?.map_or(Ok(0), |mut repository| repository.forget(|_| request.backups))?;
     if deleted == 0 { Err("restic has a lock in the repository: try again after its end".into()) } else { Ok(()) }
@@ -108,9 +108,9 @@ fn lock(job: &Job, place: &BackupRepository) -> Result<impl Send + use<>> {
 }
 
 pub(super) fn restore(job: &Job, volume: &StoredVolume, request: Restore) -> Result<()> {
-    let repository = open(job, &request.repository.ok_or(UNSUPPORTED)?)?;
+    let repository = open(job, &request.repository.ok_or(INCOMPLETE)?)?;
     let repository = repository.ok_or("the target has no backup of the volume: choose another target or node")?;
-    repository.restore(&request.backup, &folder::create(job, volume, &request.data.ok_or(UNSUPPORTED)?)?)?;
+    repository.restore(&request.backup, &folder::create(job, volume, &request.data.ok_or(INCOMPLETE)?)?)?;
     job.note_progress()
 }
 
@@ -124,7 +124,7 @@ fn open(job: &Job, place: &BackupRepository) -> Result<Option<Repository>> {
 }
 
 fn location(place: &BackupRepository) -> Result<BackupLocation> {
-    Ok(BackupLocation::from_wire(place.location.clone().ok_or(UNSUPPORTED)?)?)
+    Ok(BackupLocation::from_wire(place.location.clone().ok_or(INCOMPLETE)?)?)
 }
 
 fn mounted_target(job: &Job, place: &BackupRepository, access: Access) -> Result<Target> {

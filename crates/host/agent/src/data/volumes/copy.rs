@@ -10,7 +10,7 @@ use ring_types::{FINAL_PASS, LIVE_PASS, RuntimeKind, VolumeNote};
 
 use super::job::Job;
 use super::pipe::Input;
-use super::{Result, UNSUPPORTED, folder, marks};
+use super::{INCOMPLETE, Result, folder, marks};
 use crate::short_id::short_id;
 
 pub(super) fn export(job: &Job, volume: &StoredVolume) -> Result<()> {
@@ -43,7 +43,7 @@ pub(super) fn send(job: &Job, (volume, data): (&StoredVolume, &VolumeData), inpu
                 sender.pass(job, true)?;
                 return Ok(());
             }
-            _ => return Err(UNSUPPORTED.into()),
+            _ => return Err(INCOMPLETE.into()),
         };
     }
     Err("the move ended before its last pass: start it again".into())

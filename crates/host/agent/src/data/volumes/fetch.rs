@@ -10,12 +10,12 @@ use ring_runtime::{ExistingData, Workload};
 use ring_types::{DeploymentId, Generation, InstanceId, Specification, VolumeKind, without_error_number};
 use uuid::Uuid;
 
-use super::{Result, UNSUPPORTED, folder};
+use super::{INCOMPLETE, Result, folder};
 use crate::context::Context;
 use crate::session::wire;
 
 pub(super) async fn run(context: &Context, request: Fetch) -> Result<()> {
-    let mut spec = Specification::from_wire(request.spec.ok_or(UNSUPPORTED)?)?;
+    let mut spec = Specification::from_wire(request.spec.ok_or(INCOMPLETE)?)?;
     // The start creates these folders.
     spec.volumes.retain(|mount| !mount.create);
     let runtime = folder::usable_runtime(context, spec.runtime)?;

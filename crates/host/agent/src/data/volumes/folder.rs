@@ -10,7 +10,7 @@ use ring_types::{Name, Obstacle, RuntimeKind};
 use tokio::time::timeout;
 
 use super::job::Job;
-use super::{Result, UNSUPPORTED};
+use super::{INCOMPLETE, Result};
 use crate::context::Context;
 
 pub(super) const RUNTIME_TIMEOUT: Duration = Duration::from_secs(8);
@@ -63,7 +63,7 @@ pub(super) fn usable_runtime(context: &Context, kind: RuntimeKind) -> Result<Arc
 }
 
 pub(super) fn create(job: &Job, volume: &StoredVolume, data: &NewData) -> Result<PathBuf> {
-    let runtime = usable_runtime(&job.context, data.runtime.parse().map_err(|_| UNSUPPORTED)?)?;
+    let runtime = usable_runtime(&job.context, data.runtime.parse().map_err(|_| INCOMPLETE)?)?;
     // A cancelled call could create the storage after its deletion, so this one always completes.
     let dir = job.tokio.block_on(runtime.create_volume(volume))?;
     let space = rustix::fs::statvfs(&dir)

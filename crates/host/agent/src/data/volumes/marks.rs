@@ -10,7 +10,7 @@ use ring_types::{CopyMark, Name, VolumeId};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use super::{Result, UNSUPPORTED, folder, key, stored};
+use super::{INCOMPLETE, Result, folder, key, stored};
 use crate::context::Context;
 use crate::data::file::replace;
 
@@ -54,7 +54,7 @@ pub(crate) async fn check_workload(runtime: &dyn Runtime, workload: &Workload) -
 }
 
 pub(crate) async fn write(context: &Context, request: &MarkVolume) -> Result<VolumeMarks> {
-    let data = request.volume.as_ref().ok_or(UNSUPPORTED)?;
+    let data = request.volume.as_ref().ok_or(INCOMPLETE)?;
     let (volume, known, mut mark) =
         (stored(data)?, ids(&data.known_successors), serde_json::from_str::<CopyMark>(&request.mark)?);
     let only_writer = context.volumes.marks.get(key(&volume)).write_owned().await;

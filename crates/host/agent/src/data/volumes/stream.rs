@@ -8,7 +8,7 @@ use ring_runtime::{ExecSession, RuntimeError, StoredVolume};
 
 use super::job::Job;
 use super::pipe::Input;
-use super::{Result, UNSUPPORTED, backup, copy, fetch, job, key, stored};
+use super::{INCOMPLETE, Result, backup, copy, fetch, job, key, stored};
 use crate::context::Context;
 use crate::instance::instances::Instances;
 
@@ -25,7 +25,7 @@ pub(super) fn run(job: &Job, input: Input, request: VolumeStream) -> Result<()> 
         lock = Some(job.wait(job.context.volumes.storage.get(key(&volume)).read_owned())?);
         Ok(volume)
     };
-    match request.work.ok_or(UNSUPPORTED)? {
+    match request.work.ok_or(INCOMPLETE)? {
         Work::Export(_) => copy::export(job, &volume()?),
         Work::Import(data) => copy::import(job, &volume()?, &data, input),
         Work::Send(_) => copy::send(job, (&volume()?, data), input),

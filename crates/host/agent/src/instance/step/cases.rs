@@ -366,7 +366,7 @@ fn a_newer_generation_is_recorded_first() {
 /// Prepared with an image of a registry with this digest.
 fn found(digest: &str) -> impl FnOnce(&mut RunState) {
     let prepared = Prepared { image_digest: Some(digest.to_owned()), from_registry: true };
-    |run_state| (run_state.prepared, run_state.pins_images) = (Some(prepared), true)
+    |run_state| run_state.prepared = Some(prepared)
 }
 
 /// An instance that may start, with this digest in its assignment.
@@ -385,10 +385,9 @@ fn an_instance_starts_with_the_image_of_its_deployment() {
     pinned(Some("a"), false).with(found("a")).is("write Starting");
     pinned(Some("b"), false).with(found("a")).is("remove");
     pinned(Some("b"), false).with(found("a")).with(|v| v.recreated = true).is("write Starting");
-    // A cluster that records no digests, and an image without one.
-    pinned(None, false).with(found("a")).with(|v| v.pins_images = false).is("write Starting");
+    // An image without a digest.
     let built = |v: &mut RunState| v.prepared = Some(Prepared { image_digest: Some("id".to_owned()), from_registry: false });
-    pinned(None, false).with(built).with(|v| v.pins_images = true).is("write Starting");
+    pinned(None, false).with(built).is("write Starting");
     pinned(Some("b"), false).with(built).is("write Starting");
     let mut by_digest = pinned(None, false).with(found("a"));
     let Desired::Assigned(assignment) = &mut by_digest.desired else { panic!() };
@@ -445,7 +444,7 @@ fn an_exact_image_is_pinned_without_a_registry() {
     for (exact_image, expected) in [(true, "report preparing"), (false, "write Starting")] {
         let desired = Desired::Assigned(Assignment { exact_image, ..assignment(InstanceState::Claimed, Goal::Run) });
         let prepared = Some(Prepared { image_digest: Some("sha256:id".into()), from_registry: false });
-        let run_state = RunState { claim: Claim::Granted, prepared, pins_images: true, ..RunState::default() };
+        let run_state = RunState { claim: Claim::Granted, prepared, ..RunState::default() };
         let record = Some(record(Phase::Claimed));
         Case { desired, record, observed: None, run_state, boot: BOOT, heartbeat_age: Span::ZERO }.is(expected);
     }

@@ -73,7 +73,7 @@ impl World {
 
     /// Runs the agent for at most `steps` steps. Returns true when no step is left.
     fn live(&mut self, steps: usize) -> bool {
-        let (mut volatile, mut observed) = (RunState { pins_images: true, ..RunState::default() }, None);
+        let (mut volatile, mut observed) = (RunState::default(), None);
         // Between two runs of the agent, the tag moves to another image.
         self.tag += 1;
         for _ in 0..steps {

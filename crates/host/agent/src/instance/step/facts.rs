@@ -40,8 +40,6 @@ pub struct RunState {
     pub memory_kills: u32,
     /// Their number in the last queued report.
     pub queued_memory_kills: u32,
-    /// The cluster records the digest of a tag, so instances wait for it.
-    pub pins_images: bool,
     /// Last queued report of a prepared instance: the digest of its image, and whether the preparation is complete.
     pub queued_preparation: Option<(Option<String>, bool)>,
     /// The instance was created again with the image of its deployment.
@@ -64,8 +62,6 @@ pub struct RunState {
     pub interruption: Option<Interruption>,
     /// The progress of a shutdown of the host.
     pub shutdown: Shutdown,
-    /// The cluster stores the volumes and the end of the process. See [`RunState::set_stores_data`].
-    pub stores_data: bool,
     /// A queued report contains the volumes.
     pub queued_volumes: bool,
     /// A queued report contains the end of the process.
@@ -96,14 +92,6 @@ impl RunState {
         if report.state == InstanceState::Preparing {
             self.queued_preparation = Some((report.image_digest.clone(), report.prepared));
         }
-    }
-
-    /// Sets [`Self::stores_data`]. An older cluster version has dropped this data from earlier reports, so they are repeated.
-    pub fn set_stores_data(&mut self, stores_data: bool) {
-        if stores_data && !self.stores_data {
-            (self.queued_volumes, self.queued_end) = (false, false);
-        }
-        self.stores_data = stores_data;
     }
 }
 
@@ -189,7 +177,7 @@ impl InstanceFacts<'_> {
         match (&assignment.image_digest, found) {
             // The tag referred to another image here. Prepare again by digest, but only once, to prevent an endless loop.
             (Some(required), Some(found)) if required != found && !self.run_state.recreated => return Some(Step::Remove),
-            (None, Some(_)) if self.run_state.pins_images && !assignment.spec.image.contains('@') => {
+            (None, Some(_)) if !assignment.spec.image.contains('@') => {
                 return Some(self.report_prepared(found, false));
             }
             _ => {}
@@ -415,10 +403,7 @@ impl InstanceFacts<'_> {
         let has_news = (health.is_some() && health != self.run_state.queued_health)
             || (self.has_ended(record) && !self.run_state.queued_end)
             || self.run_state.memory_kills > self.run_state.queued_memory_kills
-            || (self.run_state.stores_data
-                && !self.run_state.queued_volumes
-                && !self.is_job(record)
-                && !record.volumes.is_empty());
+            || (!self.run_state.queued_volumes && !self.is_job(record) && !record.volumes.is_empty());
         has_news.then(|| self.build_report(record, InstanceState::Running))
     }
 
@@ -435,7 +420,7 @@ impl InstanceFacts<'_> {
     }
 
     /// A dead process is not ready, also if its command checks cannot run. Without readiness checks, the leader takes an instance
-    /// without a health for one of an older agent, which collects no evidence. So its first report says that it is not ready.
+    /// without a health as ready. So its first report says that it is not ready.
     fn health(&self, record: &Record) -> Option<Health> {
         let awaits_probes = matches!(self.desired, Desired::Assigned(one) if is_probed(&one.spec) && !one.spec.is_gated());
         record

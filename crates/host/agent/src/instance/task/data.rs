@@ -117,7 +117,7 @@ impl InstanceTask {
     /// Removes the instance. If a slot may keep its anonymous volumes, they stay for [`crate::data::storage::cleaner::clean_up`].
     pub(super) async fn remove(&mut self) -> Result<(), RuntimeError> {
         let runtime = self.runtime()?;
-        if self.context.stores_data() && !self.is_job() {
+        if !self.is_job() {
             let volumes = runtime.anonymous_volumes(self.instance).await?;
             if !volumes.is_empty() {
                 self.context.storage.add(self.instance, runtime.kind(), &volumes);

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ring_runtime::{Observed, Runtime, now};
-use ring_types::{ExitOutcome, Feature, Interruption, Span, Timestamp, UnknownExit};
+use ring_types::{ExitOutcome, Interruption, Span, Timestamp, UnknownExit};
 
 use super::InstanceTask;
 use crate::host::stop_marks::Watched;
@@ -85,7 +85,7 @@ impl InstanceTask {
             let evidence = self.collect_evidence(runtime, *finished_at).await;
             let signalled = evidence.signalled.filter(|signalled| !(*signalled && is_requested));
             self.run_state.interruption = Evidence { has_rebooted, signalled, ..evidence }.cause();
-        } else if self.context.cluster_version().has(Feature::Interruptions) {
+        } else {
             let has_stopped = self.while_reporting(runtime.has_stopped_since(*finished_at)).await;
             self.run_state.interruption = has_stopped.then_some(Interruption::EngineRestart);
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ring_runtime::{AnonymousVolumes, Prepared, RuntimeError, RuntimeErrorKind};
 use ring_state::InstanceReport;
-use ring_types::{Feature, InstanceState, PullProgress, StartFailure};
+use ring_types::{InstanceState, PullProgress, StartFailure};
 
 use super::{InstanceTask, StepError, data};
 use crate::data::Folders;
@@ -100,7 +100,6 @@ impl InstanceTask {
 
     /// `shown` is the progress in the last report.
     fn report_preparing(&mut self, pull: Option<PullProgress>, shown: &mut Option<PullProgress>) {
-        let pull = pull.filter(|_| self.context.cluster_version().has(Feature::TypedCauses));
         let has_changed = std::mem::replace(shown, pull) != pull;
         if self.run_state.queued_state.is_none_or(|state| has_changed && state == InstanceState::Preparing) {
             self.report(InstanceReport { pull, ..InstanceReport::new(self.instance, InstanceState::Preparing) });

@@ -12,7 +12,7 @@ impl Archive {
     pub(crate) async fn hold(&self, runtime: &dyn Runtime, instance: InstanceId) -> Result<bool, RuntimeError> {
         let failed = RuntimeError::other;
         if !self.entry(instance).await.is_some_and(|entry| entry.header.held) {
-            // An older control node sends no origin.
+            // The origin arrives with the assignment.
             let origin = self.origin(instance).ok_or_else(|| failed("the owner of the output is unknown".to_owned()))?;
             if !self.is_enabled() || origin.no_archive {
                 return Ok(false);

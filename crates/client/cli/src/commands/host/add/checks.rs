@@ -46,10 +46,7 @@ pub(super) async fn make_plan<'a>(
         newcomers.push(Newcomer { host, is_control: index < controls, address: None, api_name: host.ssh.host_name().await });
     }
     let programs = Programs::load(&args.program, runs_nodes, newcomers.iter().map(|new| new.host)).await?;
-    let stage = async |new: &Newcomer<'_>| {
-        let staged = programs.stage(new.host).await?;
-        fleet.map_or(Ok(()), |fleet| staged.check_not_older(new.host, "", fleet.status.level)).map(|()| staged)
-    };
+    let stage = async |new: &Newcomer<'_>| programs.stage(new.host).await;
     let staged = all_or_none(for_each(&newcomers, stage).await, UNCHANGED)?;
     addresses::choose(&mut newcomers, fleet, args.subnet).await?;
 

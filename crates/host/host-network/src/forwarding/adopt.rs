@@ -1,4 +1,4 @@
-//! Code that exists only for hosts of released versions.
+//! Migrates the record of the forwarding that the micro-VM runtime has stored by itself.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -1,4 +1,4 @@
-//! Takes over the cached images and the network of released versions.
+//! Migrates what earlier releases have stored on a host: cached images, and the record and the rules of the network.
 
 use std::io;
 
