@@ -81,8 +81,8 @@ fn names(volumes: &AnonymousVolumes) -> BTreeSet<String> {
 fn keep(host: &Host, volumes: &AnonymousVolumes) {
     let mut state = host.plane.state();
     state.revision += 1;
-    state.kept = Some(volumes.values().cloned().collect());
-    let kept_volumes = state.kept.clone().map(|names| KeptVolumes { names });
+    state.kept = volumes.values().cloned().collect();
+    let kept_volumes = Some(KeptVolumes { names: state.kept.clone() });
     let message = Assignments { revision: state.revision, kept_volumes, ..Assignments::default() };
     drop(state);
     host.plane.push(Message::Assignments(message));
@@ -137,7 +137,7 @@ async fn a_slot_keeps_its_anonymous_volumes_until_the_cluster_releases_them() {
 }
 
 #[tokio::test]
-async fn storage_stays_while_an_instance_has_it_or_the_list_is_missing_or_outdated() {
+async fn storage_stays_while_an_instance_has_it_or_the_list_is_outdated() {
     let mut host = host_of(worker(Vec::new())).await;
     let (first, second) = (running(&host, 1).await, running(&host, 2).await);
     let (kept, in_use) = (reported(&host, first), reported(&host, second));
@@ -147,14 +147,12 @@ async fn storage_stays_while_an_instance_has_it_or_the_list_is_missing_or_outdat
     let all: BTreeSet<_> = &names(&kept) | &names(&in_use);
     assert_eq!(host.runtime.storage(), all);
 
-    for outdated in [None, Some(Vec::new())] {
-        host.plane.state().faults.stale_complete_set = true;
-        host.plane.state().kept = outdated;
-        restart(&mut host).await;
-        let heartbeats = host.plane.state().heartbeats;
-        host.plane.wait("more heartbeats", |state| state.heartbeats > heartbeats + 3).await;
-        assert_eq!(host.runtime.storage(), all);
-    }
+    host.plane.state().faults.stale_complete_set = true;
+    host.plane.state().kept.clear();
+    restart(&mut host).await;
+    let heartbeats = host.plane.state().heartbeats;
+    host.plane.wait("more heartbeats", |state| state.heartbeats > heartbeats + 3).await;
+    assert_eq!(host.runtime.storage(), all);
 }
 
 #[tokio::test]

@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use ring_api::client::Client;
+use ring_api::client::{Client, ClientError};
+use ring_api::errors::ErrorCode;
 use ring_api::model::MemberRole;
 use ring_types::DataFormat;
 
@@ -94,7 +95,10 @@ impl Step<'_> {
     }
 }
 
-/// Whether a control node answers with the data format of this program.
-pub(super) async fn has_current_format(client: &Client) -> bool {
-    client.cluster().await.is_ok()
+/// False if the control nodes that answer have another data format than this program.
+pub(super) async fn has_current_format(client: &Client) -> Result<bool, ClientError> {
+    match client.cluster().await {
+        Err(error) if error.is(ErrorCode::FormatMismatch) => Ok(false),
+        result => result.map(|_| true),
+    }
 }
