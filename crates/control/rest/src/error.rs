@@ -45,7 +45,7 @@ impl ApiError {
         Self { limit: body.then_some(Limit::Body), ..Self::from_problem(Problem::new(code, detail)) }
     }
 
-    fn from_problem(problem: Problem) -> Self {
+    pub(super) fn from_problem(problem: Problem) -> Self {
         Self {
             problem: Box::new(problem),
             retry_after: None,
@@ -155,7 +155,7 @@ pub(crate) fn https_required(headers: &axum::http::HeaderMap) -> impl IntoRespon
         format!("this port requires HTTPS, but the request used plain HTTP; use https://{short_host}"),
     )
     .hint("use the fingerprint of the certificate authority: ring login --host https://HOST:PORT --ca-fingerprint SHA256");
-    ([(header::CONNECTION, "close")], refused)
+    ([(header::CONNECTION, "close")], [(ring_api::FORMAT_HEADER, ring_types::DataFormat::CURRENT.to_string())], refused)
 }
 
 impl IntoResponse for ApiError {

@@ -17,6 +17,7 @@ mod conditional;
 mod dashboard;
 mod digest;
 mod error;
+mod format_check;
 mod http_server;
 mod ingress_reports;
 mod limit;

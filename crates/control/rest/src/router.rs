@@ -11,6 +11,7 @@ use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use futures::FutureExt;
 use ring_api::errors::ErrorCode;
+use ring_types::DataFormat;
 use tower::ServiceExt as _;
 
 use super::auth::authorize;
@@ -18,7 +19,7 @@ use super::body_timeout::BodyTimeout;
 use super::dashboard::Dashboard;
 use super::error::ApiError;
 use super::telemetry::with_traces;
-use super::{App, limit, routes};
+use super::{App, format_check, limit, routes};
 
 /// Longest time until the reply starts, without the time for the request body. Streams can continue after it.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -46,9 +47,13 @@ impl Api {
         }
     }
 
-    /// Handles a request, and adds the name of this control node to the reply.
+    /// Handles a request, and adds the name and the data format of this control node to the reply.
     pub(crate) async fn answer(&self, request: Request) -> Response {
-        let mut response = self.handle_with_timeout(request).await;
+        let mut response = match format_check::rejection(request.method(), request.uri().path(), request.headers()) {
+            Some(problem) => ApiError::from_problem(problem).into_response(),
+            None => self.handle_with_timeout(request).await,
+        };
+        response.headers_mut().insert(HeaderName::from_static(ring_api::FORMAT_HEADER), DataFormat::CURRENT.0.into());
         if let Some(name) = &self.name {
             response.headers_mut().insert(HeaderName::from_static(ring_api::SERVED_BY), name.clone());
         }

@@ -8,6 +8,7 @@
 pub mod client;
 pub mod errors;
 pub mod exec;
+pub mod format;
 mod loopback;
 pub mod manifest;
 pub mod model;
@@ -29,6 +30,9 @@ pub const DASHBOARD_HEADER: &str = "x-ring-dashboard";
 
 /// Reply header with the instances whose output is missing, as JSON ([`model::LogGaps`]).
 pub const LOGS_INCOMPLETE: &str = "ring-logs-incomplete";
+
+/// Header of each reply, and of each request of ring's own client, with the data format of the sender. See [`format`](mod@format).
+pub const FORMAT_HEADER: &str = "ring-format";
 
 /// Reply header with the revision that a read reflects.
 pub const REVISION: &str = "ring-revision";

@@ -86,6 +86,7 @@ const fn title(status: u16) -> &'static str {
         403 => "Not allowed",
         404 => "Not found",
         409 => "Conflict",
+        412 => "Other data format",
         413 => "Too large",
         422 => "Invalid",
         426 => "Upgrade required",

@@ -3,8 +3,10 @@
 use std::io;
 use std::time::Duration;
 
+use ring_api::FORMAT_HEADER;
 use ring_api::errors::ErrorCode;
 use ring_api::problem::{MEDIA_TYPE, Problem};
+use ring_types::DataFormat;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -24,7 +26,8 @@ async fn write_reply(mut tcp: TcpStream, why: &str) -> io::Result<()> {
     let body = serde_json::to_vec(&problem).unwrap_or_default();
     let head = format!(
         "HTTP/1.1 503 Service Unavailable\r\ncontent-type: {MEDIA_TYPE}\r\nretry-after: {RETRY_AFTER_SECONDS}\r\n\
-         content-length: {}\r\nconnection: close\r\n\r\n",
+         {FORMAT_HEADER}: {}\r\ncontent-length: {}\r\nconnection: close\r\n\r\n",
+        DataFormat::CURRENT,
         body.len()
     );
     // A client that gets a reply before its request takes the connection for broken, and never sees `Retry-After`.
@@ -60,5 +63,6 @@ mod tests {
         let mut text = String::new();
         client.read_to_string(&mut text).await.unwrap();
         assert!(text.starts_with("HTTP/1.1 503 ") && text.contains("retry-after: 5"), "{text}");
+        assert!(text.contains(&format!("ring-format: {}\r\n", DataFormat::CURRENT)), "{text}");
     }
 }

@@ -16,7 +16,7 @@ use tokio_tungstenite::tungstenite::handshake::{client::generate_key, derive_acc
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
 use super::error::ClientError;
-use super::send::{AttemptError, Request, check_status, connection_error};
+use super::send::{AttemptError, Request, connection_error};
 use super::{Client, build_http, http_builder};
 use crate::errors::ErrorCode;
 use crate::exec::{Frame, FrameError, LONGEST, PROTOCOL, TerminalSize};
@@ -139,6 +139,7 @@ impl Client {
 
     async fn start_exec(&self, http: &reqwest::Client, request: &Request<'_>, index: usize) -> Result<ExecSession, AttemptError> {
         let (host, url) = self.host_and_url(index, request.path)?;
+        self.confirm_format(index).await?;
         let key = generate_key();
         let builder = self.request_builder_on(http, request, url).version(Version::HTTP_11);
         let builder = builder.header(header::CONNECTION, "upgrade").header(header::UPGRADE, "websocket");
@@ -146,7 +147,7 @@ impl Client {
         let sent = timeout(self.timeouts.attempt, builder.header(header::SEC_WEBSOCKET_PROTOCOL, PROTOCOL).send()).await;
         let broken = |reason: String| AttemptError::Final(ClientError::Broken { host: host.clone(), reason });
         let response = match sent {
-            Ok(Ok(response)) => prevent_retry(check_status(&host, response).await)?,
+            Ok(Ok(response)) => prevent_retry(self.check_response(&host, response).await)?,
             Ok(Err(error)) if error.is_connect() => return Err(connection_error(&host, &error)),
             Ok(Err(error)) => return Err(broken(ring_types::with_causes(&error))),
             Err(_) => return Err(broken("no answer in time".to_owned())),

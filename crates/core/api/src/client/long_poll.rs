@@ -6,7 +6,7 @@ use reqwest::{Method, StatusCode, header};
 use ring_types::DeploymentId;
 use serde::de::DeserializeOwned;
 
-use super::send::{AttemptError, Request, check_status, connection_error};
+use super::send::{AttemptError, Request, connection_error};
 use super::{Client, ClientError};
 use crate::model::{Deployment, ListedDeployment};
 use crate::query::DeploymentQuery;
@@ -84,9 +84,9 @@ impl Client {
         }
         let response = builder.send().await.map_err(|error| connection_error(&host, &error))?;
         if response.status() == StatusCode::NOT_MODIFIED {
-            return Ok((None, None));
+            return self.check_format(&host, &response).map(|()| (None, None));
         }
-        let response = check_status(&host, response).await?;
+        let response = self.check_response(&host, response).await?;
         let tag = response.headers().get(header::ETAG).cloned();
         let bytes = response.bytes().await.map_err(|error| connection_error(&host, &error))?;
         let answer = serde_json::from_slice(&bytes).map_err(|error| {

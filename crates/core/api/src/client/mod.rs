@@ -9,6 +9,7 @@ mod download;
 mod endpoints;
 mod error;
 mod exec;
+mod format_check;
 mod forward;
 mod hosts;
 mod http;
@@ -61,6 +62,7 @@ use ring_types::Name;
 
 #[allow(deprecated)]
 pub use crate::released::Patience;
+use format_check::MatchingHosts;
 use tls::TlsSettings;
 
 /// The timeouts of a client.
@@ -100,6 +102,8 @@ pub struct Client {
     traceparent: Option<Arc<str>>,
     idempotency_key: Option<Arc<str>>,
     sends_no_traffic: bool,
+    checks_format: bool,
+    matching: MatchingHosts,
     context_namespace: Option<Name>,
     timeouts: ClientTimeouts,
     tls: TlsSettings,
@@ -138,6 +142,8 @@ impl Client {
             traceparent: None,
             idempotency_key: None,
             sends_no_traffic: false,
+            checks_format: true,
+            matching: MatchingHosts::default(),
             context_namespace: None,
             timeouts: patience,
             tls: trust,

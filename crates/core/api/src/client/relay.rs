@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use super::error::{ClientError, Failure};
 use super::exec::prevent_retry;
-use super::send::{AttemptError, Request, check_status, connection_error};
+use super::send::{AttemptError, Request, connection_error};
 use super::{Client, build_http, http_builder};
 use crate::IDEMPOTENCY_KEY;
 use crate::errors::ErrorCode;
@@ -60,10 +60,13 @@ impl Relay {
             return Err(AttemptError::Final(ClientError::Problem(Box::new(problem))));
         }
         let is_upgrade = headers.contains_key(header::UPGRADE);
+        if is_upgrade || request.method != Method::GET {
+            self.0.confirm_format(index).await?;
+        }
         let builder = self.0.request_builder(request, url).headers(headers.clone()).body(body);
         let reason = match timeout(self.0.timeouts.attempt, builder.send()).await {
-            Ok(Ok(response)) if is_upgrade => return prevent_retry(check_status(&host, response).await),
-            Ok(Ok(response)) => return check_status(&host, response).await,
+            Ok(Ok(response)) if is_upgrade => return prevent_retry(self.0.check_response(&host, response).await),
+            Ok(Ok(response)) => return self.0.check_response(&host, response).await,
             Ok(Err(error)) if error.is_connect() || !is_upgrade => return Err(connection_error(&host, &error)),
             Ok(Err(error)) => ring_types::with_causes(&error),
             Err(_) => "no answer in time".to_owned(),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use reqwest::{Method, Response, StatusCode, header};
-use ring_types::Backoff;
+use ring_types::{Backoff, DataFormat};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
@@ -15,7 +15,7 @@ use super::error::{ClientError, Failure, reason};
 use super::proxy::Proxy;
 use crate::errors::ErrorCode;
 use crate::problem::{self, Problem};
-use crate::{IDEMPOTENCY_KEY, tls};
+use crate::{FORMAT_HEADER, IDEMPOTENCY_KEY, tls};
 
 /// A request that can be sent repeatedly.
 pub(super) struct Request<'a> {
@@ -48,8 +48,8 @@ pub(super) enum AttemptError {
     Unreachable(Failure),
     /// The control node cannot serve the request now. Another one may, or the same one later.
     Unavailable(Box<Problem>, Option<Duration>),
-    /// The control node is not trusted. Another one may be.
-    Untrusted(ClientError),
+    /// The control node is not trusted, or has another data format. Another one may be usable.
+    Unusable(ClientError),
     /// The error is permanent.
     Final(ClientError),
 }
@@ -113,7 +113,7 @@ impl Client {
         &self,
         attempt: impl Fn(usize) -> F,
     ) -> Result<Result<T, ClientError>, (ClientError, Option<Duration>)> {
-        let (mut failures, mut untrusted, mut unavailable) = (Vec::new(), None, None);
+        let (mut failures, mut unusable, mut unavailable) = (Vec::new(), None, None);
         let order: Vec<usize> = self.hosts.in_order().map(|(index, _)| index).collect();
         for index in order {
             match attempt(index).await {
@@ -122,7 +122,7 @@ impl Client {
                     return Ok(Ok(result));
                 }
                 Err(AttemptError::Final(error)) => return Ok(Err(error)),
-                Err(AttemptError::Untrusted(error)) => untrusted = Some(error),
+                Err(AttemptError::Unusable(error)) => unusable = Some(error),
                 Err(AttemptError::Unreachable(failure)) => failures.push(failure),
                 // Other control nodes would also reject a client above its rate limit.
                 Err(AttemptError::Unavailable(problem, wait)) if problem.status == 429 => {
@@ -131,7 +131,7 @@ impl Client {
                 Err(AttemptError::Unavailable(problem, wait)) => unavailable = Some((ClientError::Problem(problem), wait)),
             }
         }
-        match (unavailable, untrusted) {
+        match (unavailable, unusable) {
             (Some(unavailable), _) => Err(unavailable),
             // A retry would not change the result.
             (None, Some(error)) => Ok(Err(error)),
@@ -156,10 +156,13 @@ impl Client {
         request: &Request<'_>,
         index: usize,
     ) -> Result<(T, header::HeaderMap), AttemptError> {
+        if request.method != Method::GET {
+            self.confirm_format(index).await?;
+        }
         let (host, url) = self.host_and_url(index, request.path)?;
         let sent = self.request_builder(request, url).timeout(self.timeouts.attempt).send().await;
         let response = sent.map_err(|error| connection_error(&host, &error))?;
-        let mut response = check_status(&host, response).await?;
+        let mut response = self.check_response(&host, response).await?;
         let headers = std::mem::take(response.headers_mut());
         let bytes = response.bytes().await.map_err(|error| connection_error(&host, &error))?;
         let bytes: &[u8] = if bytes.is_empty() { b"null" } else { &bytes };
@@ -185,7 +188,7 @@ impl Client {
             Ok(response) => response.map_err(|error| connection_error(&host, &error))?,
             Err(_) => return Err(AttemptError::Unreachable(Failure { host, reason: "no answer in time".to_owned() })),
         };
-        check_status(&host, response).await
+        self.check_response(&host, response).await
     }
 
     pub(super) fn host_and_url(&self, index: usize, path: &str) -> Result<(String, Url), AttemptError> {
@@ -198,9 +201,9 @@ impl Client {
         self.request_builder_on(&self.http, request, url)
     }
 
-    /// Adds the token, the idempotency key and the body.
+    /// Adds the data format, the token, the idempotency key and the body.
     pub(super) fn request_builder_on(&self, http: &reqwest::Client, request: &Request<'_>, url: Url) -> reqwest::RequestBuilder {
-        let mut builder = http.request(request.method.clone(), url);
+        let mut builder = http.request(request.method.clone(), url).header(FORMAT_HEADER, DataFormat::CURRENT.0);
         let renewed = self.source.as_ref().and_then(|source| source.current());
         if let Some(token) = self.token.as_deref().or(renewed.as_deref()) {
             builder = builder.bearer_auth(token);
@@ -227,7 +230,7 @@ fn display_url(url: &Url) -> String {
 
 pub(super) fn connection_error(host: &str, error: &reqwest::Error) -> AttemptError {
     if let Some(failure) = tls::failure(error) {
-        return AttemptError::Untrusted(ClientError::Tls { host: host.to_owned(), failure });
+        return AttemptError::Unusable(ClientError::Tls { host: host.to_owned(), failure });
     }
     let reason = if error.is_timeout() { "no answer in time".to_owned() } else { reason(error) };
     let reason = format!("{reason}{}", proxy_note(error.url()));
@@ -246,10 +249,7 @@ pub(super) async fn check_status(host: &str, response: Response) -> Result<Respo
         return Ok(response);
     }
     let (wait, through) = (retry_after(&response), proxy_note(Some(response.url())));
-    let is_problem = response
-        .headers()
-        .get(header::CONTENT_TYPE)
-        .is_some_and(|value| value.as_bytes().starts_with(problem::MEDIA_TYPE.as_bytes()));
+    let is_problem = has_media_type(&response, problem::MEDIA_TYPE);
     let body = response.bytes().await.unwrap_or_default();
     let parsed = if is_problem { serde_json::from_slice::<Problem>(&body).ok() } else { None };
     let is_temporary = matches!(status.as_u16(), 429 | 502 | 503 | 504);
@@ -264,6 +264,10 @@ pub(super) async fn check_status(host: &str, response: Response) -> Result<Respo
     problem.status = status.as_u16();
     let problem = Box::new(problem);
     Err(if is_temporary { AttemptError::Unavailable(problem, wait) } else { AttemptError::Final(ClientError::Problem(problem)) })
+}
+
+pub(super) fn has_media_type(response: &Response, media_type: &str) -> bool {
+    response.headers().get(header::CONTENT_TYPE).is_some_and(|value| value.as_bytes().starts_with(media_type.as_bytes()))
 }
 
 fn retry_after(response: &Response) -> Option<Duration> {
