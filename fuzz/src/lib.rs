@@ -6,7 +6,7 @@
 mod state;
 
 use prost::Message;
-use ring_api::manifest::{Node, ParsedManifest, Variables, interpolate, interpolate_text};
+use ring_api::manifest::{Node, Manifest, Variables, interpolate, interpolate_text};
 use ring_api::query::{DeploymentQuery, EventQuery, HealthCheckQuery, LogQuery};
 use ring_proto::agent::v1::agent_message::Message as FromAgent;
 use ring_proto::agent::v1::control_message::Message as ToAgent;
@@ -42,15 +42,15 @@ pub fn manifest(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
     let Ok(mut tree) = Node::from_yaml(text) else { return };
     let _ = interpolate(&mut tree, &variables(), false);
-    let read = ParsedManifest::from_tree(&tree);
-    let sent = ParsedManifest::from_json(tree.to_json().to_string().as_bytes());
+    let read = Manifest::from_tree(&tree);
+    let sent = Manifest::from_json(tree.to_json().to_string().as_bytes());
     if let Ok(read) = read {
         assert_eq!(Ok(sorted(read)), sent.map(sorted), "{text}");
     }
 }
 
 /// Sorts a manifest by its keys, because the JSON for the REST API is sorted.
-fn sorted(mut manifest: ParsedManifest) -> ParsedManifest {
+fn sorted(mut manifest: Manifest) -> Manifest {
     manifest.namespaces.sort_by(|a, b| a.label.cmp(&b.label));
     manifest.configs.sort_by(|a, b| a.label.cmp(&b.label));
     manifest.deployments.sort_by(|a, b| a.label.cmp(&b.label));
@@ -59,9 +59,9 @@ fn sorted(mut manifest: ParsedManifest) -> ParsedManifest {
 
 /// Checks the body of an apply request, which can contain any JSON.
 pub fn json(data: &[u8]) {
-    if let Ok((_, violations)) = ParsedManifest::check_json(data) {
+    if let Ok((_, violations)) = Manifest::check_json(data) {
         assert!(violations.len() <= ring_api::manifest::MAX_MISTAKES + 1);
-        assert_eq!(violations.is_empty(), ParsedManifest::from_json(data).is_ok());
+        assert_eq!(violations.is_empty(), Manifest::from_json(data).is_ok());
     }
 }
 
@@ -179,7 +179,7 @@ pub fn orders(data: &[u8]) {
     if let Some(ToAgent::Assignments(assignments)) = message.message {
         for spec in assignments.assignments.into_iter().filter_map(|one| one.spec) {
             if let Ok(spec) = Specification::from_wire(spec) {
-                let _ = (ring_types::validate(&spec), spec.secret_refs().len(), spec.resources.reserved());
+                let _ = (ring_types::check(&spec), spec.secret_refs().len(), spec.resources.reserved());
             }
         }
     }

@@ -49,7 +49,7 @@ impl Digest {
 
 #[cfg(test)]
 mod tests {
-    use ring_state::{Command, Entry, SUPPORTED_VERSION};
+    use ring_state::{Command, Entry};
     use ring_types::{Name, RequestId, Timestamp};
 
     use super::*;
@@ -60,11 +60,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_does_not_keep_rows_that_are_deleted_later() {
-        for level in [None, Some(SUPPORTED_VERSION)] {
             let (mut state, name) = (State::default(), Name::new("shop").unwrap());
-            if let Some(level) = level {
-                apply(&mut state, Command::RaiseLevel { level });
-            }
             apply(&mut state, Command::CreateNamespace { name: name.clone() });
             let digest = Digest { interval: Duration::from_millis(1), ..Digest::default() };
             let row = Arc::downgrade(state.namespace(&name).unwrap());
@@ -80,8 +76,7 @@ mod tests {
             digest.follow(counted, &CancellationToken::new());
             // The second round starts after the first one has advanced the digest.
             tokio::time::timeout(Duration::from_secs(30), rounds.wait_for(|round| *round >= 2)).await.unwrap().unwrap();
-            assert!(row.upgrade().is_none(), "{level:?}");
+            assert!(row.upgrade().is_none());
             assert_eq!(digest.of(state.clone()).await.unwrap(), StateDigest::default().of(&state));
-        }
     }
 }

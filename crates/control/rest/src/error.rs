@@ -117,6 +117,21 @@ impl ApiError {
         self
     }
 
+    /// Adds the next step of the refusals for which that of their error code is too general.
+    fn with_next_step(self, reason: &RefusalReason) -> Self {
+        match reason {
+            RefusalReason::SecretInUse { .. }
+            | RefusalReason::SecretUsedByIngress { .. }
+            | RefusalReason::ConfigInUse { .. }
+            | RefusalReason::VolumeInUse { .. }
+            | RefusalReason::VolumeInUseUntilStopped { .. } => self.hint("to delete it anyway, add --force to this command"),
+            RefusalReason::RouteTaken { .. } => {
+                self.hint("to move the route, change both workers in one manifest; to rename a worker of a release, add --prune")
+            }
+            _ => self,
+        }
+    }
+
     /// Marks a rejection that follows from a log entry, so that the request is not handled a second time.
     pub(super) const fn after_commit(mut self) -> Self {
         self.rejected_by_log = true;
@@ -213,14 +228,20 @@ impl From<Refusal> for ApiError {
             ..Self::new(error_code(refusal.code), refusal.to_string())
         };
         // Other conflicts last until the caller changes an object. This one ends by itself.
-        if refusal.code == RefusalCode::Stale { error.hint("the request had no effect; try it again") } else { error }
+        if refusal.code == RefusalCode::Stale {
+            return error.hint("the request had no effect; try it again");
+        }
+        match &refusal.explanation {
+            Explanation::Reason(reason) => error.with_next_step(reason),
+            Explanation::Text(_) => error,
+        }
     }
 }
 
 /// A rule of the state machine that a handler has checked in advance.
 impl From<RefusalReason> for ApiError {
     fn from(reason: RefusalReason) -> Self {
-        Self::new(error_code(reason.code()), reason.to_string())
+        Self::new(error_code(reason.code()), reason.to_string()).with_next_step(&reason)
     }
 }
 

@@ -27,7 +27,6 @@ mod openapi;
 mod problems;
 mod rate_limit;
 mod rejection_metrics;
-mod released;
 mod router;
 mod routes;
 mod state_view;

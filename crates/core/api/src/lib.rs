@@ -14,12 +14,10 @@ pub mod manifest;
 pub mod model;
 pub mod problem;
 pub mod query;
-mod released;
 pub mod resource;
 #[cfg(feature = "tls")]
 pub mod tls;
 
-#[doc(hidden)]
 pub use loopback::is_loopback;
 
 /// Request header that identifies repeated POST, PUT and DELETE requests. The value is a UUID, one for each intended change.

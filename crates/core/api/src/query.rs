@@ -11,8 +11,6 @@ pub use self::forward::ForwardQuery;
 pub use self::history::{HistoryQuery, StatusRange};
 use crate::exec::{self, TerminalSize};
 use crate::model::{AuditOutcome, EventLevel};
-#[allow(deprecated)]
-pub use crate::released::word_of;
 
 /// A query string with an invalid parameter.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

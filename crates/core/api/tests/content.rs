@@ -1,17 +1,17 @@
 //! Tests that texts keep their spelling from the manifest to the specification, in YAML and in JSON.
 
 use proptest::prelude::*;
-use ring_api::manifest::{Node, ParsedManifest, Variables, interpolate};
+use ring_api::manifest::{Node, Manifest, Variables, interpolate};
 use ring_types::{EnvValue, Specification};
 
-fn from_yaml(text: &str) -> ParsedManifest {
-    ParsedManifest::from_tree(&Node::from_yaml(text).unwrap()).unwrap_or_else(|error| panic!("{text}: {error:?}"))
+fn from_yaml(text: &str) -> Manifest {
+    Manifest::from_tree(&Node::from_yaml(text).unwrap()).unwrap_or_else(|error| panic!("{text}: {error:?}"))
 }
 
 /// Reads a manifest directly, and through the JSON that the command line sends to the server.
-fn both_ways(text: &str) -> [ParsedManifest; 2] {
+fn both_ways(text: &str) -> [Manifest; 2] {
     let sent = Node::from_yaml(text).unwrap().to_json().to_string();
-    [from_yaml(text), ParsedManifest::from_json(sent.as_bytes()).unwrap()]
+    [from_yaml(text), Manifest::from_json(sent.as_bytes()).unwrap()]
 }
 
 fn value<'a>(spec: &'a Specification, name: &str) -> &'a str {
@@ -29,7 +29,7 @@ fn with_scalar(scalar: &str) -> String {
     )
 }
 
-fn texts(manifest: &ParsedManifest) -> [&str; 4] {
+fn texts(manifest: &Manifest) -> [&str; 4] {
     let spec = &manifest.deployments[0].spec;
     [&manifest.configs[0].data["k"], &spec.command[0], value(spec, "V"), &spec.labels["l"]]
 }
@@ -78,7 +78,7 @@ fn numbers_of_json_keep_their_spelling() {
         let json = r#"{"configs": {"c": {"name": "c", "namespace": "n", "data": {"k": S}}}, "deployments": {"d": {"name": "d", "namespace":
             "n", "image": "i", "command": [S], "environment": {"V": S}, "labels": {"l": S}}}}"#
             .replace('S', scalar);
-        assert_eq!(texts(&ParsedManifest::from_json(json.as_bytes()).unwrap()), [scalar; 4]);
+        assert_eq!(texts(&Manifest::from_json(json.as_bytes()).unwrap()), [scalar; 4]);
         assert_eq!(texts(&from_yaml(&json)), [scalar; 4]);
     }
 }
@@ -132,7 +132,7 @@ fn the_forms_of_compose_are_replaced() {
     let mut tree = Node::from_yaml(FORMS).unwrap();
     let found = interpolate(&mut tree, &Variables::from_pairs([("TAG", "v1")]), true);
     assert_eq!((found.violations.len(), found.warnings.len()), (0, 0));
-    let manifest = ParsedManifest::from_tree(&tree).unwrap();
+    let manifest = Manifest::from_tree(&tree).unwrap();
     let spec = &manifest.deployments[0].spec;
     assert_eq!(["A", "B", "C", "D", "discovery.type"].map(|name| value(spec, name)), ["v1", "7", "on", "v1", "single-node"]);
     assert_eq!(spec.command[2], "echo \"$A\"");
@@ -146,11 +146,11 @@ proptest! {
     fn any_text_goes_through_a_manifest(text in "[^\0]{0,40}") {
         let quoted = serde_json::to_string(&text).unwrap();
         let json = format!(r#"{{"deployments": {{"d": {{"name": "d", "namespace": "n", "image": "i", "environment": {{"V": {quoted}}}}}}}}}"#);
-        let manifest = ParsedManifest::from_json(json.as_bytes()).unwrap();
+        let manifest = Manifest::from_json(json.as_bytes()).unwrap();
         prop_assert_eq!(value(&manifest.deployments[0].spec, "V"), &text);
         let mut tree = Node::from_json(json.replace('$', "$$").as_bytes()).unwrap();
         interpolate(&mut tree, &Variables::default(), true);
-        let manifest = ParsedManifest::from_tree(&tree).unwrap();
+        let manifest = Manifest::from_tree(&tree).unwrap();
         prop_assert_eq!(value(&manifest.deployments[0].spec, "V"), &text);
     }
 

@@ -1,6 +1,6 @@
 //! Tests of the fields for schedules, parallel jobs and containers: serialized forms, variables and error messages.
 
-use ring_api::manifest::{ManifestError, Node, ParsedManifest, Variables, interpolate};
+use ring_api::manifest::{ManifestError, Node, Manifest, Variables, interpolate};
 use ring_types::Specification;
 use serde_json::{Value, json};
 
@@ -9,11 +9,11 @@ fn tree(fields: &str) -> Node {
 }
 
 fn spec(fields: &str) -> Specification {
-    ParsedManifest::from_tree(&tree(fields)).unwrap().deployments.remove(0).spec
+    Manifest::from_tree(&tree(fields)).unwrap().deployments.remove(0).spec
 }
 
 fn from_json(manifest: &Value) -> Specification {
-    ParsedManifest::from_json(manifest.to_string().as_bytes()).unwrap().deployments.remove(0).spec
+    Manifest::from_json(manifest.to_string().as_bytes()).unwrap().deployments.remove(0).spec
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn errors_name_the_next_step() {
         ("tmpfs: '/run:size=1Mi'", "size=64m"),
         ("tmpfs: {'/run:dev': ''}", "value of the key"),
     ] {
-        let Err(ManifestError::Invalid(found)) = ParsedManifest::from_tree(&tree(fields)) else { panic!("{fields} is valid") };
+        let Err(ManifestError::Invalid(found)) = Manifest::from_tree(&tree(fields)) else { panic!("{fields} is valid") };
         assert!(found.len() == 1 && found[0].message.contains(expected), "{fields}: {found:?}");
     }
 }

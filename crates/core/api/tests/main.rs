@@ -6,7 +6,5 @@ mod content;
 mod job_and_container_fields;
 mod manifest;
 mod reference;
-mod released_names;
-mod released_shapes;
 mod schema;
 mod validator;

@@ -11,7 +11,7 @@ use crate::validator;
 use std::collections::BTreeSet;
 
 use ring_api::manifest::{
-    ConfigEntry, Defaults, ManifestError, Node, ParsedDeployment, ParsedManifest, SECTIONS, Section, set_defaults, take_in_files,
+    ConfigEntry, Defaults, ManifestError, Node, DeploymentEntry, Manifest, SECTIONS, Section, set_defaults, take_in_files,
 };
 use ring_types::ingress::{RouteProtocol, RouteTls};
 use ring_types::{
@@ -22,16 +22,16 @@ use ring_types::{
 use serde_json::Value;
 use volumes::{DUMP, PAUSE, policy};
 
-fn canary(entry: &ParsedDeployment) -> ring_types::CanaryPolicy {
+fn canary(entry: &DeploymentEntry) -> ring_types::CanaryPolicy {
     entry.spec.update.unwrap().canary.unwrap()
 }
 
-fn read(text: &str) -> ParsedManifest {
+fn read(text: &str) -> Manifest {
     let tree = Node::from_yaml(text).unwrap();
-    ParsedManifest::from_tree(&tree).unwrap_or_else(|error| panic!("{text}: {error:?}"))
+    Manifest::from_tree(&tree).unwrap_or_else(|error| panic!("{text}: {error:?}"))
 }
 
-fn deployment(fields: &str) -> ParsedDeployment {
+fn deployment(fields: &str) -> DeploymentEntry {
     let identity = "name: w, namespace: n, image: 'i:1'";
     let fields = if fields.is_empty() { String::new() } else { format!(", {fields}") };
     read(&format!("deployments: {{w: {{{identity}{fields}}}}}")).deployments.remove(0)
@@ -42,22 +42,22 @@ fn config(fields: &str) -> ConfigEntry {
     read(&text).configs.remove(0)
 }
 
-fn options(entry: &ParsedDeployment) -> &ContainerOptions {
+fn options(entry: &DeploymentEntry) -> &ContainerOptions {
     entry.spec.container.as_deref().unwrap()
 }
 
-fn device(entry: &ParsedDeployment) -> [&str; 3] {
+fn device(entry: &DeploymentEntry) -> [&str; 3] {
     let device = &options(entry).devices[0];
     [&device.source, &device.destination, &device.permissions].map(String::as_str)
 }
 
-fn group(entry: &ParsedDeployment) -> (&str, u32) {
+fn group(entry: &DeploymentEntry) -> (&str, u32) {
     let concurrency = entry.spec.concurrency.as_ref().unwrap();
     (concurrency.group.as_str(), concurrency.limit)
 }
 
 /// Section, field, written fields, and the check of the result.
-type Row = (&'static str, &'static str, &'static str, fn(&ParsedDeployment) -> bool);
+type Row = (&'static str, &'static str, &'static str, fn(&DeploymentEntry) -> bool);
 
 fn rows() -> impl Iterator<Item = &'static Row> {
     ROWS.iter().chain(services::ROWS).chain(routes::ROWS)
@@ -298,7 +298,7 @@ fn names_and_namespaces_have_defaults() {
     let text = "configs: {c: {data: {a: x}}}\ndeployments: {web: {image: i}}";
     let mut tree = Node::from_yaml(text).unwrap();
     set_defaults(&mut tree, &Defaults { namespace: Name::new("shop").unwrap() });
-    let manifest = ParsedManifest::from_tree(&tree).unwrap();
+    let manifest = Manifest::from_tree(&tree).unwrap();
     let (config, spec) = (&manifest.configs[0], &manifest.deployments[0].spec);
     assert_eq!((config.namespace.as_str(), config.name.as_str()), ("shop", "c"));
     assert_eq!((spec.namespace.as_str(), spec.name.as_str()), ("shop", "web"));
@@ -376,7 +376,7 @@ fn with_stray(section: &Section, field: &str) -> String {
 }
 
 fn violations(text: &str) -> Vec<Violation> {
-    match ParsedManifest::from_tree(&Node::from_yaml(text).unwrap()) {
+    match Manifest::from_tree(&Node::from_yaml(text).unwrap()) {
         Err(ManifestError::Invalid(found)) => found,
         other => panic!("{text}: expected violations, but got {other:?}"),
     }
@@ -436,7 +436,7 @@ fn files_join_data_and_the_same_key_in_both_is_named() {
             "gone" => Err("cannot read 'gone'".to_owned()),
             path => Ok(format!("{path} {interpolate}")),
         });
-        files.map(|()| ParsedManifest::from_tree(&tree).unwrap().configs.remove(0).data)
+        files.map(|()| Manifest::from_tree(&tree).unwrap().configs.remove(0).data)
     };
     let in_config = |fields: &str| format!("configs:\n  c:\n    name: c\n    namespace: n\n    {fields}\ndeployments: {{}}");
     let data = take(&in_config("files: {a: ./a.txt}\n    data: {b: x}")).unwrap();
@@ -471,7 +471,7 @@ fn every_rejection_is_one_violation_with_its_code_and_place() {
     for (i, case) in rejected().iter().enumerate().filter(|(_, case)| case["where"] != "server") {
         let (label, fields) = of_case(i, case);
         let manifest = serde_json::json!({ "deployments": { (&*label): fields } }).to_string();
-        let (_, found) = ParsedManifest::check_json(manifest.as_bytes()).unwrap();
+        let (_, found) = Manifest::check_json(manifest.as_bytes()).unwrap();
         let seen: Vec<_> = found.iter().map(|v| (v.property_path.clone(), v.code.clone())).collect();
         let path = format!("deployments.{label}.{}", case["path"].as_str().unwrap());
         assert_eq!(seen, [(path, case["code"].as_str().unwrap().to_owned())], "{}", case["name"]);
@@ -485,6 +485,6 @@ fn all_violations_are_reported_together() {
     let cases: Vec<_> = cases.iter().enumerate().filter(|(_, case)| case["where"] != "server").collect();
     let deployments: serde_json::Map<_, _> = cases.iter().map(|(i, case)| of_case(*i, case)).collect();
     let manifest = serde_json::json!({ "deployments": deployments }).to_string();
-    let Err(ManifestError::Invalid(found)) = ParsedManifest::from_json(manifest.as_bytes()) else { panic!("taken") };
+    let Err(ManifestError::Invalid(found)) = Manifest::from_json(manifest.as_bytes()) else { panic!("taken") };
     assert_eq!(found.len(), cases.len(), "{found:#?}");
 }

@@ -9,7 +9,6 @@ pub mod ingress;
 pub mod network;
 mod observation;
 mod outcome;
-mod released;
 mod schemas;
 mod specification;
 mod validate;
@@ -30,7 +29,6 @@ pub use outcome::interruption::Interruption;
 pub use outcome::reason::Reason;
 pub use outcome::start::{Obstacle, PullProgress};
 pub use outcome::status::{Condition, DeploymentStatus, Goal, InstanceState, StopCause};
-pub use released::{DeploymentSpec, Volume};
 pub use specification::backup::{BackupLocation, BackupMode, BackupPolicy, BucketOptions, Retention, StoredBackup};
 pub use specification::canary::{CanaryPolicy, ErrorRate};
 pub use specification::check::{CheckSpec, Probe};
@@ -52,16 +50,13 @@ pub use specification::spec_limits;
 pub use specification::update::{UpdateOrder, UpdateParallelism, UpdatePolicy};
 pub use specification::upload::{Upload, UploadChanges};
 pub use validate::violation::{Rule, Violation};
-pub use validate::{check, validate};
-#[doc(hidden)]
+pub use validate::check;
 pub use values::backoff::Backoff;
 pub use values::calendar::{Calendar, CalendarError};
 pub use values::error_text::without_error_number;
-#[doc(hidden)]
 pub use values::error_text::{causes, root_cause, with_causes};
 pub use values::id::*;
 pub use values::name::{Name, NameError, invisible};
-#[doc(hidden)]
 pub use values::plural::counted;
 pub use values::quantity::{Cpu, Memory, QuantityError};
 pub use values::shell::shell_quote;

@@ -1,6 +1,4 @@
 //! Validation of specifications. Every rule is checked, so that one reply contains all violations.
-//!
-//! There are two sets of rules: [`check`] for new requests, and [`validate`] for decisions of the state machine.
 
 mod port_conflicts;
 mod request_rules;
@@ -14,22 +12,8 @@ use crate::{
     VolumeDriver, VolumeKind, invisible,
 };
 
-/// Checks a specification that a client applies. Paths are relative to the deployment. An empty result means valid.
+/// Checks a specification. Paths are relative to the deployment. An empty result means valid.
 pub fn check(spec: &Specification) -> Vec<Violation> {
-    let mut found = validate(spec);
-    found.retain(|violation| !OLD_RULES.contains(&violation.code.as_str()));
-    request_rules::rules(spec, &mut found);
-    found
-}
-
-/// The codes of rules that only [`validate`] applies, because [`check`] has better ones. The first one rejects names such as
-/// `discovery.type`, the second one a port on two addresses, and the third one reports three fields as `interval`.
-const OLD_RULES: [&str; 3] =
-    ["deployment.environment.name.invalid", "deployment.ports.published.duplicate", "deployment.health_checks.zero"];
-
-/// The rules of cluster version 3, in the order of the fields. The state machine uses them for rollbacks. Their results must
-/// never change, or members with different releases would have different states. Add new rules to [`check`].
-pub fn validate(spec: &Specification) -> Vec<Violation> {
     let mut found = Vec::new();
     image(spec, &mut found);
     replicas(spec, &mut found);
@@ -43,6 +27,7 @@ pub fn validate(spec: &Specification) -> Vec<Violation> {
     disconnect(spec, &mut found);
     job_only(spec, &mut found);
     dependencies(spec, &mut found);
+    request_rules::rules(spec, &mut found);
     found
 }
 
@@ -76,12 +61,6 @@ fn replicas(spec: &Specification, found: &mut Vec<Violation>) {
 fn environment(spec: &Specification, found: &mut Vec<Violation>) {
     for (name, value) in &spec.environment {
         let path = format!("environment.{name}");
-        let mut chars = name.chars();
-        let start = chars.next().is_some_and(|c| c.is_ascii_alphabetic() || c == '_');
-        if !start || !chars.all(|c| c.is_ascii_alphanumeric() || c == '_') {
-            let message = format!("'{name}' is not a variable name: letters, digits and '_' are allowed, no digit first");
-            found.push(Violation::new(&path, "deployment.environment.name", Rule::Invalid, message));
-        }
         let (EnvValue::Plain(text) | EnvValue::Secret(text)) = value;
         if text.contains('\0') {
             found.push(Violation::new(
@@ -111,15 +90,10 @@ fn ports(spec: &Specification, found: &mut Vec<Violation>) {
         let message = "with network mode host, the instance uses the ports of the host: remove ports, or use mode bridge";
         found.push(Violation::new("ports", "deployment.network.host", Rule::Ports, message));
     }
-    let mut seen = BTreeSet::new();
     for (i, port) in spec.ports.iter().enumerate() {
         if port.published == 0 || port.target == 0 {
             let message = "published and target must be between 1 and 65535";
             found.push(Violation::new(format!("ports[{i}]"), "deployment.ports", Rule::Range, message));
-        }
-        if !seen.insert((port.published, port.protocol)) {
-            let message = format!("port {}/{} is published twice", port.published, port.protocol);
-            found.push(Violation::new(format!("ports[{i}].published"), "deployment.ports.published", Rule::Duplicate, message));
         }
         if port.host_ip.parse::<std::net::IpAddr>().is_err() {
             let message = format!("'{}' is not an IP address", port.host_ip);
@@ -198,10 +172,6 @@ fn checks(spec: &Specification, found: &mut Vec<Violation>) {
         if check.readiness && spec.kind == Kind::Job {
             let message = "jobs have no readiness: remove readiness";
             found.push(Violation::new(path("readiness"), "deployment.health_checks.readiness", Rule::Job, message));
-        }
-        if check.kind != Probe::Image && (check.interval.0 == 0 || check.timeout.0 == 0 || check.threshold == 0) {
-            let message = "interval, timeout and threshold must be above zero";
-            found.push(Violation::new(path("interval"), "deployment.health_checks", Rule::Zero, message));
         }
         match &check.kind {
             Probe::Tcp { port: 0 } => {
@@ -323,12 +293,12 @@ mod tests {
     }
 
     fn codes(spec: &Specification) -> Vec<String> {
-        validate(spec).into_iter().map(|v| v.code).collect()
+        check(spec).into_iter().map(|v| v.code).collect()
     }
 
     #[test]
     fn the_minimal_specification_is_valid() {
-        assert_eq!(validate(&spec()), []);
+        assert_eq!(check(&spec()), []);
     }
 
     #[test]
@@ -339,14 +309,14 @@ mod tests {
         spec.network = NetworkMode::Host;
         let port = Port { published: 80, target: 80, host_ip: "0.0.0.0".into(), protocol: Protocol::Tcp };
         spec.ports = vec![port.clone(), port];
-        spec.environment.insert("1A".into(), EnvValue::Plain("x".into()));
+        spec.environment.insert("A=B".into(), EnvValue::Plain("x".into()));
         assert_eq!(
             codes(&spec),
             [
                 "deployment.image.required",
                 "deployment.network.host.replicas",
-                "deployment.environment.name.invalid",
                 "deployment.network.host.ports",
+                "deployment.environment.name.invalid",
                 "deployment.ports.published.duplicate",
             ]
         );
@@ -357,7 +327,7 @@ mod tests {
         let mut job = Specification { kind: Kind::Job, timeout: Some(Span::ZERO), retries: 101, ..spec() };
         assert_eq!(codes(&job), ["deployment.timeout.zero", "deployment.retries.too_many"]);
         (job.timeout, job.retries) = (Some(Span(1)), 100);
-        assert_eq!(validate(&job), []);
+        assert_eq!(check(&job), []);
         let worker = Specification { kind: Kind::Worker, ..job };
         assert_eq!(codes(&worker), ["deployment.timeout.worker", "deployment.retries.worker"]);
     }
@@ -376,6 +346,6 @@ mod tests {
         spec.network = NetworkMode::Host;
         assert_eq!(codes(&spec), ["deployment.network.host.replicas"]);
         spec.autoscale = Some(Autoscale { min: 1, max: 1, target_cpu: 50 });
-        assert_eq!(validate(&spec), []);
+        assert_eq!(check(&spec), []);
     }
 }

@@ -143,7 +143,7 @@ fn manifest(args: &Run, namespace: &Name, name: &str) -> Value {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use ring_api::manifest::ParsedManifest;
+    use ring_api::manifest::Manifest;
 
     use super::*;
 
@@ -156,7 +156,7 @@ mod tests {
     fn spec(line: &[&str]) -> ring_types::Specification {
         let run = Line::try_parse_from([&["run"][..], line].concat()).unwrap().run;
         let namespace = run.namespace.clone().unwrap_or_else(|| Name::new("default").unwrap());
-        let manifest = ParsedManifest::from_json(manifest(&run, &namespace, "a").to_string().as_bytes()).unwrap();
+        let manifest = Manifest::from_json(manifest(&run, &namespace, "a").to_string().as_bytes()).unwrap();
         manifest.deployments[0].spec.clone()
     }
 

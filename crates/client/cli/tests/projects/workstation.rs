@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use ring_api::errors::ErrorCode;
-use ring_api::manifest::{ParsedManifest, to_manifest};
+use ring_api::manifest::{Manifest, to_manifest};
 use ring_api::model::{AppliedRelease, Image, VolumeStatus};
 use ring_api::problem::Problem;
 use serde_json::{Value, json};
@@ -59,7 +59,7 @@ fn with(mut base: Value, fields: Value) -> Value {
 
 impl Cluster {
     fn deployments(&self) -> Vec<Value> {
-        let manifest = ParsedManifest::from_json(self.applied.to_string().as_bytes()).unwrap_or_default();
+        let manifest = Manifest::from_json(self.applied.to_string().as_bytes()).unwrap_or_default();
         let specs = manifest.deployments.iter().map(|entry| &entry.spec).enumerate();
         let all = specs.map(|(i, spec)| {
             let written = to_manifest(spec);
@@ -73,7 +73,7 @@ impl Cluster {
     }
 
     fn apply(&mut self, request: &Request, body: Value) -> Value {
-        let release = ParsedManifest::from_json(request.body.as_bytes()).unwrap().release.map(|_| AppliedRelease::default());
+        let release = Manifest::from_json(request.body.as_bytes()).unwrap().release.map(|_| AppliedRelease::default());
         let mut planned = Vec::new();
         if !request.path.contains("dry_run") {
             self.applied = body;

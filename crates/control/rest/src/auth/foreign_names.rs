@@ -1,7 +1,7 @@
 //! Removes the names of objects in other namespaces from the texts of the state machine.
 //!
 //! The state machine stores one refusal for all readers, so only a reply can adapt it to its caller. The argument `owner` of a
-//! reason decides what is hidden. Nouns before a quote only select the grammar, and cover the texts of clusters below version 5.
+//! reason decides what is hidden. Nouns before a quote only select the grammar, and cover the texts of migrated refusals.
 
 use ring_api::resource::NOUNS;
 use ring_types::Name;
@@ -50,8 +50,7 @@ fn hide(text: &str, is_visible: impl Fn(&Name) -> bool) -> String {
 
 #[cfg(test)]
 mod tests {
-    use ring_state::{Refusal, RefusalReason};
-    use ring_types::DataFormat;
+    use ring_state::RefusalReason;
 
     use super::*;
 
@@ -60,12 +59,10 @@ mod tests {
         let argument = |name: &str| if name == "owner" { "other/hidden" } else { "own/web" }.to_owned();
         let mut checked = 0;
         for reason in RefusalReason::examples(&argument) {
-            for version in [DataFormat(4), DataFormat::NEWEST] {
-                let text = Refusal::stored(reason.clone(), version).to_string();
+                let text = reason.to_string();
                 checked += usize::from(text.contains("hidden"));
                 let shown = hide(&text, |namespace| namespace.as_str() == "own");
                 assert!(!shown.contains("hidden"), "{shown}");
-            }
         }
         assert!(checked > 0, "no reason has the argument `owner`");
     }

@@ -49,7 +49,6 @@ fn cluster(nodes: u128) -> State {
         api_address: String::new(),
         admin: UserId(ID),
         admin_password_hash: String::new(),
-        level: ring_state::SUPPORTED_VERSION,
     };
     run(&mut state, 1, Command::Bootstrap(bootstrap));
     for number in 1..=nodes {

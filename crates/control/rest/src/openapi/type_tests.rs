@@ -95,7 +95,6 @@ fn every_integer_has_its_real_range() {
             // A reply counts the running instances, also those that still have to stop.
             "Deployment" if field == "replicas" => continue,
             "DeploymentOptions" | "ScaleDeployment" => "Deployment",
-            "CheckKind" => "HealthCheck",
             other => other.trim_end_matches("Spec").trim_end_matches("Config").trim_end_matches("Policy"),
         };
         if let Some(written) = range_of(&format!("Manifest{section}.{field}")).filter(|_| !object.is_empty()) {
@@ -114,7 +113,7 @@ fn every_integer_has_its_real_range() {
 #[test]
 fn a_reply_contains_every_field_of_a_manifest() {
     let document = document();
-    let details = document["components"]["schemas"]["DeploymentDetails"].to_string();
+    let details = document["components"]["schemas"]["Deployment"].to_string();
     assert!(details.contains("#/components/schemas/ManifestDeployment"), "{details}");
     assert!(schemas(&document).iter().any(|(path, _)| path == "ManifestMount.shared"));
     assert!(schemas(&document).iter().any(|(path, _)| path == "ManifestDeployment.volumes"));

@@ -8,7 +8,7 @@ use ring_planner::problems::{RouteWatch, Tracker, ranked};
 use ring_state::{Command, ProblemCommand, State, Symptom};
 use ring_support::lock;
 use ring_types::ingress::ClusterTraffic;
-use ring_types::{Feature, ProblemKind, ProblemSource, RequestId, Span, Timestamp};
+use ring_types::{ProblemKind, ProblemSource, RequestId, Span, Timestamp};
 use ring_webhooks::HttpDeliverer;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep};
@@ -90,12 +90,9 @@ async fn track(app: App, measured: Measured) {
     let mut pause = Duration::ZERO;
     loop {
         sleep(pause.max(app.alerts.seconds(2).duration())).await;
-        if !app.store.local_state().has(Feature::Problems) {
-            continue;
-        }
         let traffic = app.heartbeats.cluster_traffic().await.ok();
+        measured.set(ProblemSource::Raft, Some(measure::control_nodes(&app, &app.store.local_state()).await));
         let (state, now, started) = (app.store.local_state(), app.store.now(), Instant::now());
-        measured.set(ProblemSource::Raft, Some(measure::control_nodes(&app, &state)));
         let (own, measured) = (app.clone(), measured.clone());
         let decide = move || {
             let symptoms = observe(&own, &state, now, (&mut memory.1, traffic), &measured);

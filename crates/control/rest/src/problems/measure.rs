@@ -7,7 +7,7 @@ use futures::{StreamExt as _, stream};
 use ring_api::model::{Certificate, CertificateStatus};
 use ring_proto::agent::v1::{HostUsage, question};
 use ring_state::{MemberState, Problem, State, Subject, Symptom};
-use ring_types::{Name, NodeId, NodeStatus, ProblemKind, SubjectKind, WebhookFormat};
+use ring_types::{DataFormat, Name, NodeId, NodeStatus, ProblemKind, SubjectKind, WebhookFormat};
 use ring_webhooks::HttpDeliverer;
 
 use super::{data, nodes};
@@ -20,16 +20,28 @@ const OVERLOAD_SAMPLES: u32 = 5;
 const INGRESS_PART: &str = "ingress";
 const MAX_CONCURRENT: usize = 32;
 
-pub(super) fn control_nodes(app: &App, state: &State) -> Vec<Symptom> {
+pub(super) async fn control_nodes(app: &App, state: &State) -> Vec<Symptom> {
     let status = app.store.status();
     let voters = ring_dispatcher::current_members(state).filter(|member| member.state == MemberState::Active);
-    let silent = voters.filter(|member| view::member(member, &status).reachable == Some(false));
-    let symptom = |member: &ring_state::Member| {
-        let subject = Subject::global(SubjectKind::ControlNode, &member.name);
-        let cause = "the cluster rejects all changes when half of its control nodes are down";
-        Symptom::new(ProblemKind::ControlNodeDown, subject, "does not answer the leader", cause, "ring cluster members")
-    };
-    silent.map(symptom).collect()
+    let silent: Vec<_> = voters.filter(|member| view::member(member, &status).reachable == Some(false)).collect();
+    if silent.is_empty() {
+        return Vec::new();
+    }
+    // A control node with another format accepts no entries, but it still reports its format.
+    let answers = app.store.member_versions().await;
+    let format_of = |id| answers.iter().find(|answer| answer.id == id).and_then(|answer| answer.supported);
+    silent.into_iter().map(|member| silent_control_node(member.name.as_str(), format_of(member.id))).collect()
+}
+
+/// `format` is the data format that the control node reports.
+fn silent_control_node(name: &str, format: Option<DataFormat>) -> Symptom {
+    let subject = Subject::global(SubjectKind::ControlNode, name);
+    if let Some(format) = format.filter(|format| *format != DataFormat::CURRENT) {
+        let cause = format!("the cluster has format {}, so this control node counts as down", DataFormat::CURRENT);
+        return Symptom::new(ProblemKind::ControlNodeDown, subject, format!("has data format {format}"), cause, "ring host upgrade");
+    }
+    let cause = "the cluster rejects all changes when half of its control nodes are down";
+    Symptom::new(ProblemKind::ControlNodeDown, subject, "does not answer the leader", cause, "ring cluster members")
 }
 
 /// Routes, certificates, ingress nodes and stored images. None after an internal error.

@@ -59,6 +59,7 @@ fn down(state: &State, node: &Node) -> Symptom {
 fn fault(state: &State, node: &Node, problem: NodeProblem) -> Symptom {
     let kind = match problem.kind.as_str() {
         NodeProblem::RUNTIME_DOWN => ProblemKind::RuntimeDown,
+        NodeProblem::OTHER_FORMAT => ProblemKind::NodeFormat,
         view::NETWORK_BLOCKED => ProblemKind::NetworkBlocked,
         view::DISK_PRESSURE => ProblemKind::DiskPressure,
         _ => ProblemKind::NodeFault,

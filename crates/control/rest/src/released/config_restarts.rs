@@ -1,7 +1,7 @@
 //! Restarts the workers of a manifest with `on_change: rollout` below cluster version 5, whose apply does not do it. The leader
 //! would restart them later, so a client that waited for the earlier version would report its result instead.
 
-use ring_api::manifest::{ParsedDeployment, ParsedManifest};
+use ring_api::manifest::{DeploymentEntry, Manifest};
 use ring_api::model::{Applied, ApplyOutcome};
 use ring_planner::outdated_workers;
 use ring_state::{Command, ReplaceDeployment, State};
@@ -18,10 +18,10 @@ const AFTER_UPDATE: &str = "a mounted config has changed during an update, so ri
 pub(crate) async fn restart(
     app: &App,
     request: &RequestContext,
-    (manifest, after): (&ParsedManifest, &State),
+    (manifest, after): (&Manifest, &State),
     applied: &mut [Applied],
 ) -> Result<()> {
-    let follows = |entry: &ParsedDeployment| entry.spec.volumes.iter().any(|mount| mount.rollout_on_change);
+    let follows = |entry: &DeploymentEntry| entry.spec.volumes.iter().any(|mount| mount.rollout_on_change);
     if after.has(Feature::RestartInApply) || !manifest.deployments.iter().any(follows) {
         return Ok(());
     }

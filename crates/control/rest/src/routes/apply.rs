@@ -12,8 +12,8 @@ use std::sync::Arc;
 use axum::extract::State as Shared;
 use futures::future::join_all;
 use ring_api::errors::ErrorCode;
-use ring_api::manifest::{ManifestError, ParsedDeployment, ParsedManifest};
-use ring_api::model::{Applied, ApplyDetails, ApplyOutcome, ApplyReply, ApplyRequest, PlanDetails};
+use ring_api::manifest::{ManifestError, DeploymentEntry, Manifest};
+use ring_api::model::{Applied, ApplyAnswer, ApplyOutcome, ApplyReply, ApplyRequest, WarningKind, Warnings};
 use ring_api::query;
 use ring_ca::pki::SecretKey;
 use ring_ca::registry_credentials;
@@ -21,9 +21,7 @@ use ring_state::{
     ApplyConfig, ApplyDeployment, ApplyRelease, Command, DeploymentChange, DeploymentOutcome, ReleaseCommand, Reply, State,
 };
 use ring_support::threads::compute;
-use ring_types::{ConfigId, DeploymentId, Feature, Kind, Name, Span, Specification, VolumeDriver, VolumeId};
-use serde::Serialize;
-use utoipa::ToSchema;
+use ring_types::{ConfigId, DeploymentId, Kind, Name, Span, Specification, VolumeDriver, VolumeId};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -37,23 +35,12 @@ use crate::auth::{self, Caller, Resource, Verb};
 use crate::body::{Json, Raw};
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
-use crate::released::{config_restarts, restore_old_restart_limit};
 use crate::state_view::{Query, StateView};
 use crate::view::release_changes::applied_release;
 
 /// The routes of this file, grouped by path.
 pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
     vec![routes!(apply_deployments)]
-}
-
-/// Reply to `POST /deployments`: the result, or with `dry_run` the plan.
-#[derive(Serialize, ToSchema)]
-#[serde(untagged)]
-enum ApplyAnswer {
-    /// The manifest was applied.
-    Applied(ApplyDetails),
-    /// The plan of a dry run.
-    Planned(PlanDetails),
 }
 
 /// The parameters that change how deployments are replaced.
@@ -71,7 +58,7 @@ struct Flags<'a> {
     params(("force" = Option<bool>, Query),
         ("dry_run" = Option<bool>, Query,
             description = "Return the planned changes and placements without applying them"),
-        ("rerun" = Option<bool>, Query, description = "Run finished jobs again. Below cluster version 6, it has no effect"),
+        ("rerun" = Option<bool>, Query, description = "Run finished jobs again"),
         ("repeat" = Option<Vec<String>>, Query, description = "Labels of unchanged deployments that get new instances"),
         ("file" = Option<Vec<String>>, Query, description = "With a release: the names of its files, for its history"),
         ("note" = Option<String>, Query, description = "With a release: a text for its history"),
@@ -107,25 +94,23 @@ async fn apply_deployments(
     route_secrets::check_manifest(&app.secret, &manifest, &with_values)?;
     // A client plans before it builds and uploads.
     images::check(&manifest, &view.state, |reference| !dry_run || reference.digest.is_none())?;
-    // A client that has learned of the support from a plan must not lose it to an outdated local copy.
-    let rerun = rerun && (view.state.has(Feature::RerunInApply) || app.store.read().await?.has(Feature::RerunInApply));
-    let confirms_retention = view.state.has(Feature::GuardedRetention) && caller.require(Verb::Write, Resource::Volumes).is_ok();
+    let confirms_retention = caller.require(Verb::Write, Resource::Volumes).is_ok();
     let flags = Flags { force, rerun, confirms_retention, repeat: &repeat };
     let checks = manifest.deployments.iter().map(|one| volume_warnings::unused_backups(&app, &caller, &view.state, &one.spec));
     for (warnings, entry) in join_all(checks.collect::<Vec<_>>()).await.into_iter().zip(&mut manifest.deployments) {
-        entry.warnings.extend(warnings.into_iter().chain(runtime_changes::raised_memory(&entry.spec)));
+        entry.warnings.extend(warnings);
+        entry.warnings.add(WarningKind::Resources, runtime_changes::raised_memory(&entry.spec));
     }
     let is_partial = release.as_ref().is_some_and(|release| release.partial);
     let hide_omitted = |applied| release::without_omitted(applied, is_partial);
     let build =
         |state: &State| command((&app.secret, app.rollout_deadline), state, &request, (&manifest, release.as_ref()), flags);
     if dry_run {
-        let (command, complete_apply) = (build(&view.state)?, view.state.has(Feature::SecretsInApply));
-        view.state.check_version(&command).filter(|_| !values.is_empty()).map_or(Ok(()), Err)?;
+        let command = build(&view.state)?;
         // Placement of many instances takes long, so it must not block an async thread.
         let planned = compute(move || plan::plan(&view.state, &manifest, &request, command));
         let mut plan = planned.await.map_err(ApiError::internal)??;
-        (plan.reruns, plan.complete_apply) = (rerun, complete_apply);
+        plan.reruns = rerun;
         plan.release = plan.release.map(hide_omitted);
         return Ok(Json(ApplyAnswer::Planned(plan)));
     }
@@ -135,18 +120,17 @@ async fn apply_deployments(
         Reply::Release(outcome) => (&outcome.deployments, release.as_ref().map(|release| (&release.target, outcome))),
         other => return Err(ApiError::internal(format!("unexpected reply to an apply command: {other:?}"))),
     };
-    let mut details = ApplyDetails::new(reply(&manifest, outcomes, &with_values, done.revision.0), None);
+    let mut details = reply(&manifest, outcomes, &with_values, done.revision.0);
     details.secrets = secrets::results(&view.state, &values);
     details.reruns = rerun.then(|| repeated_jobs(&manifest, outcomes, &view.state));
-    let mounts = |entry: &ParsedDeployment| !entry.spec.volumes.is_empty() || has_anonymous_volumes(&view.state, &entry.spec);
-    let unblocks = |entry: &ParsedDeployment| !view.state.waiting_dependents(&entry.spec.namespace, &entry.spec.name).is_empty();
+    let mounts = |entry: &DeploymentEntry| !entry.spec.volumes.is_empty() || has_anonymous_volumes(&view.state, &entry.spec);
+    let unblocks = |entry: &DeploymentEntry| !view.state.waiting_dependents(&entry.spec.namespace, &entry.spec.name).is_empty();
     // Most requests need nothing from the new state, and do not wait until this control node has it.
     if released.is_some() || !manifest.configs.is_empty() || manifest.deployments.iter().any(|one| mounts(one) || unblocks(one)) {
-        let (applied, after) = (&mut details.reply, app.wait_applied(&done).await?);
-        applied.outdated = outdated::outdated(&manifest, &after);
-        add_data_warnings(&mut applied.deployments, &manifest, (&view.state, &after));
-        dependencies::add_build_warnings(&mut applied.deployments, &after);
-        config_restarts::restart(&app, &request, (&manifest, &after), &mut applied.deployments).await?;
+        let after = app.wait_applied(&done).await?;
+        details.outdated = outdated::outdated(&manifest, &after);
+        add_data_warnings(&mut details.deployments, &manifest, (&view.state, &after));
+        dependencies::add_build_warnings(&mut details.deployments, &after);
         details.release = released
             .map(|(target, outcome)| applied_release((&view.state, &after), (&target.namespace, &target.name), outcome))
             .map(hide_omitted);
@@ -154,7 +138,7 @@ async fn apply_deployments(
     Ok(Json(ApplyAnswer::Applied(details)))
 }
 
-fn add_data_warnings(applied: &mut [Applied], manifest: &ParsedManifest, (before, after): (&State, &State)) {
+fn add_data_warnings(applied: &mut [Applied], manifest: &Manifest, (before, after): (&State, &State)) {
     for (one, entry) in applied.iter_mut().zip(&manifest.deployments) {
         one.warnings.extend(after.deployment(one.id).and_then(|new| data_warnings::discarded(before, new)));
         one.warnings.extend(volume_warnings::after_apply(
@@ -166,8 +150,8 @@ fn add_data_warnings(applied: &mut [Applied], manifest: &ParsedManifest, (before
 }
 
 /// The new ids of the jobs that run again without a change.
-fn repeated_jobs(manifest: &ParsedManifest, outcomes: &[DeploymentOutcome], before: &State) -> Vec<DeploymentId> {
-    let repeats = |(entry, outcome): &(&ParsedDeployment, &DeploymentOutcome)| match outcome.outcome {
+fn repeated_jobs(manifest: &Manifest, outcomes: &[DeploymentOutcome], before: &State) -> Vec<DeploymentId> {
+    let repeats = |(entry, outcome): &(&DeploymentEntry, &DeploymentOutcome)| match outcome.outcome {
         DeploymentChange::Replaced(old) => {
             before.deployment(old).is_some_and(|old| old.is_finished_job() && *old.spec == entry.spec)
         }
@@ -180,18 +164,11 @@ fn has_anonymous_volumes(state: &State, spec: &Specification) -> bool {
     state.deployments_named(&spec.namespace, &spec.name).any(|version| !version.anonymous_volumes.is_empty())
 }
 
-fn parse_manifest(body: &[u8], caller: &Caller, state: &State) -> Result<ParsedManifest> {
-    let (mut manifest, mut violations) = ParsedManifest::check_json(body).map_err(|error| match error {
-        ManifestError::Syntax { message } => ApiError::new(ErrorCode::ManifestSyntax, message),
+fn parse_manifest(body: &[u8], caller: &Caller, state: &State) -> Result<Manifest> {
+    let (manifest, mut violations) = Manifest::check_json(body).map_err(|error| match error {
+        ManifestError::Syntax { message } | ManifestError::Foreign { message } => ApiError::new(ErrorCode::ManifestSyntax, message),
         ManifestError::Invalid(violations) => ApiError::invalid(violations),
     })?;
-    if !state.supports_worker_recovery() {
-        manifest.deployments.iter_mut().for_each(|entry| restore_old_restart_limit(&mut entry.spec));
-    }
-    if !state.protects_data() {
-        // Older cluster versions always behave like this, and cannot store the difference.
-        manifest.deployments.iter_mut().for_each(|entry| entry.spec.reschedule_with_data = false);
-    }
     // These violations describe existing objects, so a caller without access to a namespace must not get them.
     if namespaces(&manifest).into_iter().all(|namespace| caller.may_access_namespace(namespace)) {
         violations.extend(feasibility::infeasible_ports(&manifest, state));
@@ -203,7 +180,7 @@ fn parse_manifest(body: &[u8], caller: &Caller, state: &State) -> Result<ParsedM
 }
 
 /// All namespaces that a manifest affects.
-fn namespaces(manifest: &ParsedManifest) -> BTreeSet<&Name> {
+fn namespaces(manifest: &Manifest) -> BTreeSet<&Name> {
     let deployments = manifest.deployments.iter().map(|d| &d.spec.namespace);
     let secrets = manifest.secret_values.iter().map(|secret| &secret.namespace);
     deployments
@@ -213,7 +190,7 @@ fn namespaces(manifest: &ParsedManifest) -> BTreeSet<&Name> {
         .collect()
 }
 
-fn check_permissions(caller: &Caller, manifest: &ParsedManifest, state: &State) -> Result<()> {
+fn check_permissions(caller: &Caller, manifest: &Manifest, state: &State) -> Result<()> {
     let touched = namespaces(manifest);
     touched.iter().try_for_each(|namespace| caller.require_namespace(namespace))?;
     if touched.iter().any(|namespace| state.namespace(namespace).is_none()) {
@@ -237,7 +214,7 @@ fn command(
     (key, deadline): (&SecretKey, Span),
     state: &State,
     request: &RequestContext,
-    (manifest, release): (&ParsedManifest, Option<&ReleaseOptions>),
+    (manifest, release): (&Manifest, Option<&ReleaseOptions>),
     flags: Flags<'_>,
 ) -> Result<Command> {
     let config = |entry: &ring_api::manifest::ConfigEntry| ApplyConfig {
@@ -262,8 +239,8 @@ fn command(
         note: release.note.clone(),
         prune: release.prune,
         partial: release.partial,
-        files: release.files(state),
-        watch: release.watch(state),
+        files: release.files.clone(),
+        watch: release.watch,
         namespaces,
         configs,
         secrets,
@@ -276,10 +253,10 @@ fn command(
 fn deployments(
     (key, state): (&SecretKey, &State),
     request: &RequestContext,
-    manifest: &ParsedManifest,
+    manifest: &Manifest,
     Flags { rerun, repeat, confirms_retention, .. }: Flags<'_>,
 ) -> Result<Vec<ApplyDeployment>> {
-    let one = |(i, entry): (usize, &ParsedDeployment)| {
+    let one = |(i, entry): (usize, &DeploymentEntry)| {
         let password =
             entry.registry_password.as_deref().map(|password| registry_credentials::seal(key, state, &entry.spec, password));
         Ok(ApplyDeployment {
@@ -301,23 +278,26 @@ pub(super) fn volumes(request: &RequestContext, spec: &Specification) -> BTreeMa
     local.map(|(_, name)| (name.to_string(), id(&name))).collect()
 }
 
-fn reply(manifest: &ParsedManifest, outcomes: &[DeploymentOutcome], state: &State, revision: u64) -> ApplyReply {
+fn reply(manifest: &Manifest, outcomes: &[DeploymentOutcome], state: &State, revision: u64) -> ApplyReply {
     let applied = manifest.deployments.iter().zip(outcomes).map(|(entry, outcome)| Applied {
         label: entry.label.clone(),
         id: outcome.id,
         namespace: entry.spec.namespace.to_string(),
         name: entry.spec.name.to_string(),
         outcome: apply_outcome(outcome.outcome),
-        warnings: [
-            entry.warnings.clone(),
-            missing_references::missing(entry, manifest, state),
-            removals::warnings(state, &entry.spec),
-            crowding::warning(state, &entry.spec).into_iter().collect(),
-            stale_nodes::warning(state, &entry.spec, outcome.outcome).into_iter().collect(),
-        ]
-        .concat(),
+        warnings: warnings(state, manifest, entry, outcome.outcome),
     });
-    ApplyReply { deployments: applied.collect(), outdated: Vec::new(), revision }
+    ApplyReply { deployments: applied.collect(), revision, ..ApplyReply::default() }
+}
+
+/// The warnings that need only the state before the request.
+fn warnings(before: &State, manifest: &Manifest, entry: &DeploymentEntry, change: DeploymentChange) -> Warnings {
+    let mut found = entry.warnings.clone();
+    found.extend(missing_references::missing(entry, manifest, before));
+    found.add(WarningKind::Removal, removals::warnings(before, &entry.spec));
+    found.add(WarningKind::Placement, crowding::warning(before, &entry.spec));
+    found.add(WarningKind::Placement, stale_nodes::warning(before, &entry.spec, change));
+    found
 }
 
 pub(super) const fn apply_outcome(outcome: DeploymentChange) -> ApplyOutcome {

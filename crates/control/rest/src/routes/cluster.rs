@@ -6,9 +6,10 @@ use axum::extract::State as Shared;
 use ring_api::errors::ErrorCode;
 use ring_api::model::{self, ClusterStatus, NodeCounts, RevisionReply, TransferLeader};
 use ring_dispatcher::current_members;
-use ring_state::{Command, MemberState, SUPPORTED_VERSION, State};
+use ring_state::{Command, MemberState, State};
 use ring_store::StoreStatus;
-use ring_types::{MemberId, NodeStatus};
+use ring_types::{DataFormat, MemberId, NodeStatus};
+use tokio::time::timeout;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -20,6 +21,8 @@ use crate::{App, audit, view};
 
 /// A leader that was confirmed by a quorum within this time counts as able to commit.
 const QUORUM_MAX_AGE: Duration = Duration::from_secs(3);
+/// Longest wait for the formats of the other control nodes. One that is down must not delay the status.
+const FORMATS_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The routes of this file, grouped by path.
 pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
@@ -43,37 +46,35 @@ async fn get_cluster_status(Shared(app): Shared<App>, view: StateView) -> Result
     app.digest().follow(move || store.local_state(), &app.stop);
     let digest = app.digest().of(view.state.clone()).await.map_err(ApiError::internal)?;
     let (authority, authority_rotation) = super::authority::rotation_status(&view.state)?;
+    let members = members_of(&view.state, &status);
+    let lagging = lagging(&app, &members).await;
     Ok(Json(ClusterStatus {
         id: app.cluster,
         generation: view.state.incarnation().to_string(),
         member: app.member,
         leader: status.leader,
-        members: members_of(&view.state, &status),
+        members,
         quorum: has_quorum(&app, &status),
         nodes: NodeCounts { total: count(|_| true), ready: count(|s| s == NodeStatus::Ready) },
         revision: view.state.revision().0,
         state_digest: hex::encode(digest),
         server_version: env!("CARGO_PKG_VERSION").to_owned(),
-        level: view.state.cluster_version().0,
-        level_of_release: SUPPORTED_VERSION.0,
-        lagging: lagging(&app, &view.state).await,
+        level: DataFormat::CURRENT.0,
+        level_of_release: DataFormat::CURRENT.0,
+        lagging: lagging,
         authority,
         authority_rotation,
     }))
 }
 
-/// Control nodes that prevent the newest cluster version, because they do not support it or do not reply.
-async fn lagging(app: &App, state: &State) -> Vec<String> {
-    if state.cluster_version() >= SUPPORTED_VERSION {
+/// The names of the control nodes that report another data format. One that follows the leader has the same format.
+async fn lagging(app: &App, members: &[model::Member]) -> Vec<String> {
+    if members.iter().all(|member| member.reachable == Some(true)) {
         return Vec::new();
     }
-    let behind = app
-        .store
-        .member_versions()
-        .await
-        .into_iter()
-        .filter(|member| member.supported.is_none_or(|level| level < SUPPORTED_VERSION));
-    behind.map(|member| member.name).collect()
+    let answers = timeout(FORMATS_TIMEOUT, app.store.member_versions()).await.unwrap_or_default();
+    let others = answers.into_iter().filter(|member| member.supported.is_some_and(|format| format != DataFormat::CURRENT));
+    others.map(|member| member.name).collect()
 }
 
 fn has_quorum(app: &App, status: &StoreStatus) -> bool {

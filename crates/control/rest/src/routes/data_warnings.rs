@@ -1,11 +1,14 @@
 //! Warnings about the data of a deployment: which anonymous volumes a new version discards, and what ties it to its nodes.
 
+use ring_api::model::{Warning, WarningKind};
 use ring_state::{Deployment, State};
 use ring_types::{Kind, MountSpec, Permission, RuntimeKind, Specification, VolumeKind};
 
 /// Warns that a deployment can start without its data. `before` is the state before the request.
-pub(super) fn discarded(before: &State, new: &Deployment) -> Option<String> {
-    unknown_node(before, new).or_else(|| discarded_volumes(before, new)).or_else(|| unshared_locks(&new.spec))
+pub(super) fn discarded(before: &State, new: &Deployment) -> Option<Warning> {
+    let about_data = |text| Warning::new(WarningKind::Data, text);
+    let anonymous = || discarded_volumes(before, new).map(|text| Warning::new(WarningKind::AnonymousVolume, text));
+    unknown_node(before, new).map(about_data).or_else(anonymous).or_else(|| unshared_locks(&new.spec).map(about_data))
 }
 
 /// Each guest has its own kernel, and so its own table of locks.
@@ -17,7 +20,7 @@ fn unshared_locks(spec: &Specification) -> Option<String> {
     ))
 }
 
-/// A worker that had no instance during the upgrade to cluster version 5 has no recorded node.
+/// A worker from migrated data has no recorded node if it has had no instance since.
 fn unknown_node(before: &State, new: &Deployment) -> Option<String> {
     let current = before.deployment_named(&new.spec.namespace, &new.spec.name)?;
     let is_unknown = before.keeps_folders(current) && current.desired_replicas() == 0 && before.folder_home(current, 0).is_none();

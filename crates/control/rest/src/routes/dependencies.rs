@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use ring_api::manifest::{ParsedDeployment, ParsedManifest};
-use ring_api::model::Applied;
+use ring_api::manifest::{DeploymentEntry, Manifest};
+use ring_api::model::{Applied, WarningKind};
 use ring_state::{State, dependency_cycle};
 use ring_types::{DependencySpec, Kind, Name, Prerequisite, RestartOn, Rule, Specification, Violation};
 
 /// Cycles that include existing deployments, and dependencies that can never be fulfilled.
-pub(super) fn violations(manifest: &ParsedManifest, state: &State) -> Vec<Violation> {
+pub(super) fn violations(manifest: &Manifest, state: &State) -> Vec<Violation> {
     let mut found: Vec<_> = manifest.deployments.iter().flat_map(|entry| never_completed(manifest, entry, state)).collect();
     found.extend(manifest.deployments.iter().flat_map(|entry| on_schedules(manifest, entry, state)));
     let cycle = dependency_cycle(state, manifest.deployments.iter().map(|entry| &entry.spec));
-    let in_cycle = |entry: &&ParsedDeployment| cycle.iter().any(|name| *name == entry.spec.name.as_str());
+    let in_cycle = |entry: &&DeploymentEntry| cycle.iter().any(|name| *name == entry.spec.name.as_str());
     if let Some(entry) = manifest.deployments.iter().filter(|e| !e.spec.depends_on.is_empty()).find(in_cycle) {
         let message = format!("these deployments depend on each other: {}", cycle.join(", "));
         let path = format!("deployments.{}.depends_on", entry.label);
@@ -29,13 +29,13 @@ pub(super) fn add_build_warnings(applied: &mut [Applied], state: &State) {
         for dependent in state.waiting_dependents(&spec.namespace, &spec.name).into_iter().filter(|found| known.insert(found.id))
         {
             let (name, warnings) = (&dependent.spec.name, state.build_warnings(dependent));
-            one.warnings.extend(warnings.iter().map(|warning| format!("'{name}' starts next, but {warning}")));
+            one.warnings.add(WarningKind::Image, warnings.iter().map(|warning| format!("'{name}' starts next, but {warning}")));
         }
     }
 }
 
 /// Dependencies on the completion of a worker that restarts after each exit.
-fn never_completed(manifest: &ParsedManifest, entry: &ParsedDeployment, state: &State) -> Vec<Violation> {
+fn never_completed(manifest: &Manifest, entry: &DeploymentEntry, state: &State) -> Vec<Violation> {
     let waits = entry.spec.depends_on.iter().enumerate().filter(|(_, d)| d.condition == Prerequisite::Completed);
     let endless = waits.filter(|(_, dependency)| {
         spec_of(manifest, entry, dependency, state)
@@ -52,7 +52,7 @@ fn never_completed(manifest: &ParsedManifest, entry: &ParsedDeployment, state: &
 }
 
 /// Dependencies on a scheduled job. Only its runs start and complete.
-fn on_schedules(manifest: &ParsedManifest, entry: &ParsedDeployment, state: &State) -> Vec<Violation> {
+fn on_schedules(manifest: &Manifest, entry: &DeploymentEntry, state: &State) -> Vec<Violation> {
     let violation = |(i, dependency): (usize, &DependencySpec)| {
         let name = &spec_of(manifest, entry, dependency, state).filter(|spec| spec.schedule.is_some())?.name;
         let message = format!("'{name}' has a schedule and never completes: remove it from depends_on");
@@ -64,8 +64,8 @@ fn on_schedules(manifest: &ParsedManifest, entry: &ParsedDeployment, state: &Sta
 
 /// The specification of a dependency after the manifest is applied, or `None` if it does not exist.
 fn spec_of<'a>(
-    manifest: &'a ParsedManifest,
-    entry: &ParsedDeployment,
+    manifest: &'a Manifest,
+    entry: &DeploymentEntry,
     dependency: &DependencySpec,
     state: &'a State,
 ) -> Option<&'a Specification> {

@@ -56,7 +56,7 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
     params(("namespace[]" = Option<Vec<String>>, Query), ("status[]" = Option<Vec<String>>, Query), ("kind" = Option<String>, Query),
         ("label" = Option<Vec<String>>, Query), ("node" = Option<String>, Query), ("name" = Option<String>, Query),
         ("If-None-Match" = Option<String>, Header), ("Prefer" = Option<String>, Header)),
-    responses((status = 200, body = Vec<model::ListedDeployment>), (status = 304)))]
+    responses((status = 200, body = Vec<model::Deployment>), (status = 304)))]
 async fn list_deployments(
     Shared(app): Shared<App>,
     caller: Caller,
@@ -77,7 +77,7 @@ async fn list_deployments(
             .filter(|d| caller.may_access_namespace(&d.spec.namespace) && matches_filter(state, d, &filter))
             .collect();
         found.sort_by_key(|d| (d.created_at, d.spec.name.clone(), d.id));
-        Ok(found.into_iter().map(|d| view::listed_deployment(state, d)).collect::<Vec<_>>())
+        Ok(found.into_iter().map(|d| view::deployment(state, d)).collect::<Vec<_>>())
     };
     conditional.answer(&app, caller, view.state, topics, read).await
 }
@@ -109,7 +109,7 @@ fn runs_on(state: &State, deployment: &Deployment, node: &str) -> bool {
 /// One deployment with its instances and its complete specification.
 #[utoipa::path(get, path = "/deployments/{id}", tag = "deployments",
     params(("id" = String, Path), ("If-None-Match" = Option<String>, Header), ("Prefer" = Option<String>, Header)),
-    responses((status = 200, body = model::DeploymentDetails), (status = 304), (status = 404, body = ring_api::problem::Problem)))]
+    responses((status = 200, body = model::Deployment), (status = 304), (status = 404, body = ring_api::problem::Problem)))]
 async fn get_deployment(
     Shared(app): Shared<App>,
     caller: Caller,
@@ -119,7 +119,7 @@ async fn get_deployment(
 ) -> Result<Response> {
     let read = |state: &State, caller: &Caller| {
         let found = find(state, caller, id)?;
-        Ok(view::deployment_details(state, &found))
+        Ok(view::deployment_with_manifest(state, &found))
     };
     conditional.answer(&app, caller, view.state, vec![Topic::Deployment(id)], read).await
 }

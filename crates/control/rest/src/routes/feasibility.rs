@@ -1,12 +1,12 @@
 //! Rejects manifests that need more nodes than the cluster has.
 
-use ring_api::manifest::{ParsedDeployment, ParsedManifest};
+use ring_api::manifest::{DeploymentEntry, Manifest};
 use ring_state::{Node, State};
 use ring_types::{Kind, NodeStatus, Rule, Specification, Violation};
 
 /// Each replica that publishes a port needs its own node.
-pub(super) fn infeasible_ports(manifest: &ParsedManifest, state: &State) -> Vec<Violation> {
-    let check = |entry: &ParsedDeployment| too_few_nodes(&entry.spec, state, format!("deployments.{}.replicas", entry.label));
+pub(super) fn infeasible_ports(manifest: &Manifest, state: &State) -> Vec<Violation> {
+    let check = |entry: &DeploymentEntry| too_few_nodes(&entry.spec, state, format!("deployments.{}.replicas", entry.label));
     manifest.deployments.iter().filter_map(check).collect()
 }
 

@@ -11,7 +11,7 @@ use ring_api::exec::{LONGEST, PROTOCOL, Started, WINDOW};
 use ring_api::query::ForwardQuery;
 use ring_proto::agent::v1::ExecStart;
 use ring_state::{AuditObject, Deployment, Instance, State};
-use ring_types::{DeploymentId, Feature, NetworkMode, NodeStatus, RuntimeKind, SecurityLevel, Specification};
+use ring_types::{DeploymentId, NetworkMode, NodeStatus, RuntimeKind, SecurityLevel, Specification};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -111,15 +111,15 @@ fn check_level(app: &App, state: &State, spec: &Specification) -> Result<()> {
     Err(ApiError::new(ErrorCode::ExecRefused, detail))
 }
 
-/// Fails for an older agent or control node, which would drop the port from the request.
+/// Fails for a node with another data format, which could misread the request.
 fn node_name(state: &State, instance: &Instance) -> Result<String> {
     let node = state.node(instance.node);
     let name = node.map_or_else(|| instance.node.to_string(), |node| node.name.to_string());
-    if state.has(Feature::PortForwarding) && node.is_none_or(|node| node.info.level.has(Feature::PortForwarding)) {
+    if node.is_none_or(|node| !node.has_other_format()) {
         return Ok(name);
     }
     Err(ApiError::new(
         ErrorCode::ExecRefused,
-        format!("node '{name}' or a control node is too old for port forwarding; upgrade it"),
+        format!("node '{name}' has another data format; run `ring host upgrade`"),
     ))
 }

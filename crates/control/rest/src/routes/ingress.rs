@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use axum::extract::State as Shared;
 use ring_api::errors::ErrorCode;
-use ring_api::model::{self, IngressChanges, ObjectReply, SetIngressRole};
+use ring_api::model::{self, ConfigureIngress, ObjectReply, SetIngressRole};
 use ring_ca::route_secrets;
 use ring_state::{Command, IngressCommand, ListedRoute};
 use ring_types::ingress::{IngressSettings, IngressStatus, IpNet, PortSet};
@@ -27,36 +27,36 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 }
 
 /// The ingress settings and the current state of all ingress nodes.
-#[utoipa::path(get, path = "/ingress", tag = "ingress", responses((status = 200, body = model::FullIngress)))]
-async fn get_ingress(Shared(app): Shared<App>, caller: Caller, view: StateView) -> Json<model::FullIngress> {
+#[utoipa::path(get, path = "/ingress", tag = "ingress", responses((status = 200, body = model::Ingress)))]
+async fn get_ingress(Shared(app): Shared<App>, caller: Caller, view: StateView) -> Json<model::Ingress> {
     let reports = ingress_reports::collect(&app, &view.state).await;
     let mut nodes: Vec<_> = reports.into_iter().map(view::ingress_node).collect();
     let mut settings = view::ingress_settings(&view.state);
     // These texts can name secrets and hosts of other namespaces.
     if !caller.token.namespaces.is_empty() {
-        settings.base.acme_eab_secret = None;
+        settings.acme_eab_secret = None;
         for node in nodes.iter_mut().filter(|node| node.answered && !node.problems.is_empty()) {
             node.problems = vec!["the node reports a problem; to read it, use a token for all namespaces".to_owned()];
         }
     }
-    Json(model::FullIngress::new(settings, nodes))
+    Json(model::Ingress { settings, nodes })
 }
 
 /// Changes the given ingress settings. After a change, the leader tries failed certificates again.
-#[utoipa::path(put, path = "/ingress", tag = "ingress", request_body = IngressChanges,
-    responses((status = 200, body = model::FullIngressSettings)))]
+#[utoipa::path(put, path = "/ingress", tag = "ingress", request_body = ConfigureIngress,
+    responses((status = 200, body = model::IngressSettings)))]
 async fn configure_ingress(
     Shared(app): Shared<App>,
     request: RequestContext,
-    Body(body): Body<IngressChanges>,
-) -> Result<Json<ObjectReply<model::FullIngressSettings>>> {
+    Body(body): Body<ConfigureIngress>,
+) -> Result<Json<ObjectReply<model::IngressSettings>>> {
     let settings = merged(app.store.read().await?.ingress_settings(), body)?;
     let (done, state) = app.commit_and_read(&request, Command::Ingress(IngressCommand::Configure(settings))).await?;
     Ok(Json(ObjectReply { object: view::ingress_settings(&state), revision: done.revision.0 }))
 }
 
 /// Completes the request with the current values, and checks the result.
-fn merged(current: IngressSettings, body: IngressChanges) -> Result<IngressSettings> {
+fn merged(current: IngressSettings, body: ConfigureIngress) -> Result<IngressSettings> {
     let text = |new: Option<String>, old: Option<String>| new.or(old).filter(|text| !text.is_empty());
     let settings = IngressSettings {
         acme_directory: text(body.acme_directory, current.acme_directory),
@@ -119,13 +119,13 @@ async fn set_ingress_role(
 
 /// The routes of the visible namespaces.
 #[utoipa::path(get, path = "/routes", tag = "ingress", params(("namespace[]" = Option<Vec<String>>, Query)),
-    responses((status = 200, body = Vec<model::FullListedRoute>)))]
+    responses((status = 200, body = Vec<model::ListedRoute>)))]
 async fn list_routes(
     Shared(app): Shared<App>,
     caller: Caller,
     view: StateView,
     Query(query): Query,
-) -> Json<Vec<model::FullListedRoute>> {
+) -> Json<Vec<model::ListedRoute>> {
     let is_visible = namespace_filter(caller.clone(), &query);
     let visible = view.state.route_list().into_iter().filter(|route| is_visible(&route.namespace));
     let unusable_secret = |listed: &ListedRoute| {
@@ -134,9 +134,9 @@ async fn list_routes(
     };
     let checked = visible.map(|listed| ListedRoute { problem: unusable_secret(&listed).or(listed.problem), ..listed });
     let mut routes: Vec<_> = checked.map(view::listed_route).collect();
-    let has_tcp = routes.iter().any(|route| route.base.listen.is_some());
+    let has_tcp = routes.iter().any(|route| route.listen.is_some());
     let reports = if has_tcp { ingress_reports::collect(&app, &view.state).await } else { Vec::new() };
-    for route in routes.iter_mut().map(|route| &mut route.base) {
+    for route in &mut routes {
         let problem = route.problem.as_ref().map(|problem| hide_foreign_names(&caller, problem, None));
         route.problem = problem.or_else(|| closed_port(&reports, route.listen?));
     }

@@ -150,12 +150,13 @@ impl LogOrigin {
 
     /// Describes that the output of the instance is unavailable.
     fn gap(&self, error: &LogError) -> model::LogGap {
+        let deleted = matches!(error, LogError::NotFound) && self.has_runtime;
         let reason = match error {
-            LogError::NotFound if self.has_runtime => format!("{}, for example by docker system prune", model::LogGap::DELETED),
+            LogError::NotFound if deleted => "the output was deleted on the node, for example by docker system prune".to_owned(),
             LogError::NotFound => "the runtime of the instance is not available on the node".to_owned(),
             LogError::NotConnected | LogError::Interrupted(_) => error.to_string(),
         };
-        model::LogGap { instance: self.instance, node: self.node.clone(), reason }
+        model::LogGap { instance: self.instance, node: self.node.clone(), reason, deleted }
     }
 
     fn line(&self, line: LogLine) -> model::LogLine {

@@ -1,15 +1,16 @@
 //! Warns about referenced objects that do not exist yet.
 
-use ring_api::manifest::{ParsedDeployment, ParsedManifest};
+use ring_api::manifest::{DeploymentEntry, Manifest};
+use ring_api::model::{Warning, WarningKind, Warnings};
 use ring_state::State;
 use ring_types::{MountSpec, Name, Rule, Specification, Violation, VolumeDriver, VolumeKind};
 
 /// Volume mounts whose driver differs from the driver of the volume.
-pub(super) fn driver_mismatches(manifest: &ParsedManifest, state: &State) -> Vec<Violation> {
+pub(super) fn driver_mismatches(manifest: &Manifest, state: &State) -> Vec<Violation> {
     manifest.deployments.iter().flat_map(|entry| driver_mismatch(entry, state)).collect()
 }
 
-fn driver_mismatch(entry: &ParsedDeployment, state: &State) -> Vec<Violation> {
+fn driver_mismatch(entry: &DeploymentEntry, state: &State) -> Vec<Violation> {
     let spec = &entry.spec;
     let wrong = |mount: &MountSpec| {
         let known = mount.object().and_then(|name| state.volume_named(&spec.namespace, &name));
@@ -24,37 +25,44 @@ fn driver_mismatch(entry: &ParsedDeployment, state: &State) -> Vec<Violation> {
 }
 
 /// Warnings for missing secrets, configs, config keys and NFS volumes, and for `replicas` outside the range of autoscaling.
-pub(super) fn missing(entry: &ParsedDeployment, manifest: &ParsedManifest, state: &State) -> Vec<String> {
+pub(super) fn missing(entry: &DeploymentEntry, manifest: &Manifest, state: &State) -> Warnings {
     let spec = &entry.spec;
-    let (namespace, mut warnings) = (&spec.namespace, Vec::new());
+    let namespace = &spec.namespace;
+    let mut warnings = Warnings::default();
     if spec.autoscale.is_some() && spec.wanted() != spec.replicas {
         let (replicas, first) = (spec.replicas, spec.wanted());
-        warnings.push(format!("replicas: {replicas} is outside the range of autoscale; the deployment starts with {first}"));
+        let text = format!("replicas: {replicas} is outside the range of autoscale; the deployment starts with {first}");
+warnings.push(Warning::new(WarningKind::IgnoredField, text));
     }
     let found = |name: &str| Name::new(name).ok();
     for name in spec.secret_refs() {
         if found(name).and_then(|name| state.secret_named(namespace, &name)).is_none() {
-            warnings.push(format!("secret '{name}' does not exist in namespace '{namespace}' yet"));
+            warnings.push(missing_secret(name, format!("secret '{name}' does not exist in namespace '{namespace}' yet")));
         }
     }
     for route in &spec.routes {
         for name in route.secrets().filter(|name| found(name).and_then(|name| state.secret_named(namespace, &name)).is_none()) {
-            warnings.push(format!("route {}: secret '{name}' does not exist in namespace '{namespace}' yet", route.key()));
+            warnings.push(missing_secret(name, format!("route {}: secret '{name}' does not exist in namespace '{namespace}' yet", route.key())));
         }
     }
     for mount in spec.volumes.iter().filter(|mount| mount.kind == VolumeKind::Config) {
-        warnings.extend(config(spec, mount, manifest, state));
+        warnings.add(WarningKind::MissingObject, config(spec, mount, manifest, state));
     }
     for (mount, volume) in state.mounted_volumes(spec) {
         if volume.is_none() && mount.driver == VolumeDriver::Nfs {
             let name = &mount.source;
-            warnings.push(format!("volume '{name}' with the driver nfs does not exist in namespace '{namespace}' yet"));
+            let text = format!("volume '{name}' with the driver nfs does not exist in namespace '{namespace}' yet");
+warnings.push(Warning::new(WarningKind::MissingObject, text));
         }
     }
     warnings
 }
 
-fn config(spec: &Specification, mount: &MountSpec, manifest: &ParsedManifest, state: &State) -> Option<String> {
+fn missing_secret(name: &str, text: String) -> Warning {
+    Warning { kind: WarningKind::MissingSecret, subject: Some(name.to_owned()), text }
+}
+
+fn config(spec: &Specification, mount: &MountSpec, manifest: &Manifest, state: &State) -> Option<String> {
     let (namespace, name) = (&spec.namespace, Name::new(&mount.source).ok()?);
     let key = mount.key.as_deref().unwrap_or_default();
     let in_manifest = manifest.configs.iter().find(|config| config.namespace == *namespace && config.name == name);

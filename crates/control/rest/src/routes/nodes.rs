@@ -107,7 +107,6 @@ async fn remove_node(
     Query(query): Query,
 ) -> Result<Json<RevisionReply>> {
     if !query::flag(&query, "abandon_data")? {
-        // The state machine cannot make this check, because control nodes of older releases have to compute the same result.
         let state = app.store.read().await?;
         // A repeated request finds no node, and gets the reply of its first attempt.
         if let Some(known) = state.node(node) {

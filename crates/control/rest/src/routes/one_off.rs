@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use axum::extract::State as Shared;
 use ring_api::errors::ErrorCode;
-use ring_api::manifest::{ManifestError, ParsedManifest};
-use ring_api::model::{OneOffJob, RunFrom};
+use ring_api::manifest::{ManifestError, Manifest};
+use ring_api::model::{OneOffJob, RunFrom, WarningKind, Warnings};
 use ring_ca::registry_credentials;
 use ring_state::{ApplyDeployment, Command, Deployment, ReleaseMember, State};
 use ring_types::{DeploymentId, MountSpec, OneOffOptions, Rule, RuntimeKind, Specification, VolumeKind};
@@ -61,7 +61,8 @@ async fn run_from_deployment(
     };
     let done = app.commit_sealed(&request, &state, build).await?;
     let mut reply = OneOffJob::new(job, spec.name.to_string(), done.revision.0);
-    (reply.release, reply.warnings) = (release_of(&state, source), missing_data(source, &own, body.with_data));
+    reply.release = release_of(&state, source);
+reply.warnings = Warnings::of(WarningKind::Data, missing_data(source, &own, body.with_data));
     Ok(Json(reply))
 }
 
@@ -78,8 +79,8 @@ fn own_settings(source: &Deployment, job: DeploymentId, body: &RunFrom) -> Resul
         "name": name, "namespace": spec.namespace, "kind": "job", "runtime": spec.runtime, "image": spec.image, "command": command,
         "entrypoint": entrypoint, "environment": environment, "working_dir": working_dir, "volumes": volumes, "timeout": timeout,
     });
-    let parsed = ParsedManifest::from_json(manifest.to_string().as_bytes()).map_err(|error| match error {
-        ManifestError::Syntax { message } => ApiError::new(ErrorCode::ManifestSyntax, message),
+    let parsed = Manifest::from_json(manifest.to_string().as_bytes()).map_err(|error| match error {
+        ManifestError::Syntax { message } | ManifestError::Foreign { message } => ApiError::new(ErrorCode::ManifestSyntax, message),
         ManifestError::Invalid(violations) => ApiError::invalid(violations),
     })?;
     parsed

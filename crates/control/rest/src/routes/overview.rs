@@ -29,7 +29,7 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 /// Streams the visible deployments and nodes as server-sent events with the name `update`. The first event is complete, and later
 /// ones contain the changes. The stream ends after 5 seconds without leader contact.
 #[utoipa::path(get, path = "/overview", tag = "deployments",
-    responses((status = 200, body = model::OverviewEvent, content_type = "text/event-stream")))]
+    responses((status = 200, body = model::OverviewUpdate, content_type = "text/event-stream")))]
 async fn follow_overview(Shared(app): Shared<App>, caller: Caller) -> Result<Response> {
     let authorization = StreamAuthorization::new(&app, &caller, Verb::Read)?;
     let stop = app.stop.clone();

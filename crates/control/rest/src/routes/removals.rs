@@ -45,14 +45,14 @@ fn of_mount(old: &MountSpec, spec: &Specification) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use ring_api::manifest::ParsedManifest;
+    use ring_api::manifest::Manifest;
     use serde_json::{Value, json};
 
     use super::*;
 
     fn spec(routes: &Value, volumes: &Value) -> Specification {
         let manifest = json!({ "deployments": { "web": { "image": "web", "routes": routes, "volumes": volumes } } });
-        ParsedManifest::from_json(manifest.to_string().as_bytes()).unwrap().deployments.remove(0).spec
+        Manifest::from_json(manifest.to_string().as_bytes()).unwrap().deployments.remove(0).spec
     }
 
     #[test]

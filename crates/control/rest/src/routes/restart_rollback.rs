@@ -1,7 +1,7 @@
 //! `POST /deployments/{id}/restart` and `/rollback`: replace a deployment by a new version with the same name.
 
 use axum::extract::State as Shared;
-use ring_api::model::{Applied, ApplyOutcome, ApplyReply};
+use ring_api::model::{Applied, ApplyOutcome, ApplyReply, WarningKind, Warnings};
 use ring_state::{Command, DeploymentOutcome, ReplaceDeployment, Reply, State};
 use ring_types::{DeploymentId, RuntimeKind};
 use utoipa_axum::router::UtoipaMethodRouter;
@@ -52,7 +52,7 @@ async fn roll_back_deployment(
     let Json(mut reply) = replace(&app, &caller, request, id, Command::RollbackDeployment).await?;
     let state = app.store.local_state();
     for applied in reply.deployments.iter_mut().filter(|applied| applied.outcome != ApplyOutcome::Restored) {
-        applied.warnings.extend(unknown_digest(&state, applied.id));
+        applied.warnings.add(WarningKind::Image, unknown_digest(&state, applied.id));
     }
     Ok(Json(reply))
 }
@@ -96,7 +96,7 @@ pub(super) async fn commit_deployments(
             one.warnings.extend(unused_backups(app, caller, &before, &started.spec).await);
         }
     }
-    Ok(Json(ApplyReply { deployments, outdated: Vec::new(), revision: done.revision.0 }))
+    Ok(Json(ApplyReply { deployments, revision: done.revision.0, ..ApplyReply::default() }))
 }
 
 /// The results of a command without a manifest. Deployments that no longer exist are omitted.
@@ -104,14 +104,16 @@ pub(super) fn applied(before: &State, after: &State, outcomes: &[DeploymentOutco
     let applied = outcomes.iter().filter_map(|outcome| {
         let deployment = after.deployment(outcome.id)?;
         let spec = &deployment.spec;
-        let warnings = data_warnings::discarded(before, deployment).into_iter().chain(removals::warnings(before, spec));
+        let mut warnings: Warnings = data_warnings::discarded(before, deployment).into_iter().collect();
+warnings.add(WarningKind::Removal, removals::warnings(before, spec));
+warnings.add(WarningKind::Placement, stale_nodes::warning(before, spec, outcome.outcome));
         Some(Applied {
             label: spec.name.to_string(),
             id: outcome.id,
             namespace: spec.namespace.to_string(),
             name: spec.name.to_string(),
             outcome: apply_outcome(outcome.outcome),
-            warnings: warnings.chain(stale_nodes::warning(before, spec, outcome.outcome)).collect(),
+            warnings,
         })
     });
     applied.collect()

@@ -1,6 +1,6 @@
 //! Rejects requests after which a route would have an unusable secret, and would answer with 503.
 
-use ring_api::manifest::ParsedManifest;
+use ring_api::manifest::Manifest;
 use ring_ca::pki::SecretKey;
 use ring_ca::route_secrets;
 use ring_state::State;
@@ -9,12 +9,12 @@ use ring_types::{Name, Rule, Violation};
 use crate::error::{ApiError, Result};
 
 /// Whether a route of the manifest has `basic_auth` or trusted certificates.
-pub(super) fn are_used(manifest: &ParsedManifest) -> bool {
+pub(super) fn are_used(manifest: &Manifest) -> bool {
     manifest.deployments.iter().flat_map(|entry| &entry.spec.routes).any(|route| route.required_secrets().next().is_some())
 }
 
 /// A missing secret is no violation, because the deployment waits for it.
-pub(super) fn check_manifest(key: &SecretKey, manifest: &ParsedManifest, state: &State) -> Result<()> {
+pub(super) fn check_manifest(key: &SecretKey, manifest: &Manifest, state: &State) -> Result<()> {
     let mut violations = Vec::new();
     for entry in &manifest.deployments {
         for (index, route) in entry.spec.routes.iter().enumerate() {

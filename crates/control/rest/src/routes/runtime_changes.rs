@@ -1,12 +1,12 @@
 //! Rejects a runtime that cannot reach the data of a deployment, or that its nodes lack. The old instance would stop, and the new one could not start.
 
-use ring_api::manifest::{ParsedDeployment, ParsedManifest};
+use ring_api::manifest::{DeploymentEntry, Manifest};
 use ring_planner::transfers::has_runtime;
 use ring_state::{Deployment, State, Volume};
 use ring_types::{Kind, Memory, MountSpec, Name, Rule, RuntimeKind, Specification, Violation, VolumeDriver};
 
-pub(super) fn violations(manifest: &ParsedManifest, state: &State) -> Vec<Violation> {
-    let check = |entry: &ParsedDeployment| {
+pub(super) fn violations(manifest: &Manifest, state: &State) -> Vec<Violation> {
+    let check = |entry: &DeploymentEntry| {
         let spec = &entry.spec;
         let named = spec.volumes.iter().find_map(|mount| named_volume(manifest, state, spec, mount));
         let message = named.or_else(|| anonymous_volume(state, spec)).or_else(|| missing_runtime(state, spec))?;
@@ -21,7 +21,7 @@ fn has_run(state: &State, version: &Deployment) -> bool {
     was_proven || state.instances_of(version.id).any(|instance| instance.may_have_run())
 }
 
-fn named_volume(manifest: &ParsedManifest, state: &State, spec: &Specification, mount: &MountSpec) -> Option<String> {
+fn named_volume(manifest: &Manifest, state: &State, spec: &Specification, mount: &MountSpec) -> Option<String> {
     let (namespace, runtime) = (&spec.namespace, spec.runtime);
     let name = mount.volume_of_slot(0).filter(|_| mount.driver == VolumeDriver::Local)?;
     let volume = state.volume_named(namespace, &name).map(|volume| -> &Volume { volume });

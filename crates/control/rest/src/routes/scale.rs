@@ -24,17 +24,17 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 /// Changes the number of instances of a worker without autoscaling, and replaces none. The id must be its current version.
 #[utoipa::path(post, path = "/deployments/{id}/scale", tag = "deployments", request_body = model::ScaleDeployment,
     params(("id" = String, Path), ("idempotency-key" = Option<String>, Header)),
-    responses((status = 200, body = model::ScaledDeployment)))]
+    responses((status = 200, body = model::Deployment)))]
 async fn scale_deployment(
     Shared(app): Shared<App>,
     caller: Caller,
     request: RequestContext,
     Id(id): Id<DeploymentId>,
     Body(body): Body<model::ScaleDeployment>,
-) -> Result<Json<ObjectReply<model::ScaledDeployment>>> {
+) -> Result<Json<ObjectReply<model::Deployment>>> {
     let (state, replicas) = (app.store.read().await?, body.replicas);
     let spec = find(&state, &caller, id)?.spec.clone();
-    let mut warnings = Vec::new();
+    let mut warnings = model::Warnings::default();
     // The commit rejects jobs, autoscaling and `replicas: all`, and returns the first result of a repeated request.
     if spec.kind == Kind::Worker && spec.autoscale.is_none() && !spec.every_node && state.past_request(request.0).is_none() {
         let wanted = Specification { replicas, ..Specification::clone(&spec) };
@@ -43,8 +43,10 @@ async fn scale_deployment(
     }
     let (done, state) = app.commit_and_read(&request, Command::ScaleDeployment { id, replicas }).await?;
     let scaled = find(&state, &caller, id)?;
+    let mut object = view::deployment_with_manifest(&state, &scaled);
+    object.warnings.extend(warnings);
     Ok(Json(ObjectReply {
-        object: model::ScaledDeployment::new(view::deployment(&state, &scaled), warnings),
+        object,
         revision: done.revision.0,
     }))
 }

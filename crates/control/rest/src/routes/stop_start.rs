@@ -1,9 +1,9 @@
 //! `POST /deployments/{id}/stop` and `/start`: stop a deployment without deleting it, and start it again.
 
 use axum::extract::State as Shared;
-use ring_api::model::{self, ApplyReply};
+use ring_api::model::{self, ApplyReply, WarningKind};
 use ring_state::Command;
-use ring_types::{DeploymentId, Feature, Rule, Violation};
+use ring_types::{DeploymentId, Rule, Violation};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -67,13 +67,12 @@ async fn start_deployment(
     if !violations.is_empty() {
         return Err(ApiError::invalid(violations));
     }
-    let asks = body.empty && state.has(Feature::VolumeLineage);
     let (missing, intact) =
-        if asks { warnings::find_data(&app, &state, &deployment, body.slot).await? } else { Default::default() };
+        if body.empty { warnings::find_data(&app, &state, &deployment, body.slot).await? } else { Default::default() };
     let command = Command::StartDeployment { id, empty: body.empty, slot: body.slot, missing, intact };
     let mut reply = commit_deployments(&app, &caller, &request, command).await?;
-    if let Some(applied) = reply.0.deployments.first_mut().filter(|_| asks) {
-        applied.warnings.extend(warnings::emptied(&state, &app.store.local_state(), &deployment.spec));
+    if body.empty && let Some(applied) = reply.0.deployments.first_mut() {
+        applied.warnings.add(WarningKind::Data, warnings::emptied(&state, &app.store.local_state(), &deployment.spec));
     }
     Ok(reply)
 }

@@ -8,7 +8,7 @@ use ring_api::model::TimelineEvent;
 use ring_api::problem::Problem;
 use ring_api::query::HistoryQuery;
 use ring_state::{ListedRoute, State, Subject, TimelineEntry};
-use ring_types::{Feature, Name, SubjectKind, Timestamp};
+use ring_types::{Name, SubjectKind, Timestamp};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -39,11 +39,6 @@ async fn list_events(
 ) -> Result<Json<Vec<TimelineEvent>>> {
     caller.require_filtered_namespaces(&query)?;
     let query = HistoryQuery::parse(&query)?;
-    if !state.has(Feature::Problems) {
-        let error =
-            ApiError::new(ErrorCode::ObjectState, "the cluster keeps a timeline only after the upgrade of all control nodes");
-        return Err(error.hint("see: ring cluster status"));
-    }
     let related = related(&state, &query);
     let is_wanted = |entry: &&Arc<TimelineEntry>| {
         let subject = &entry.subject;

@@ -9,7 +9,7 @@ use ring_ca::ids;
 use ring_dispatcher::{PasswordError, confirm_password, password_change_id};
 use ring_state::{Command, Role, State, UserUpdate};
 use ring_store::Committed;
-use ring_types::{Feature, UserId};
+use ring_types::UserId;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -125,7 +125,7 @@ async fn change_own_password(
             .hint("an administrator can set a new one: ring user update USER --password -"));
     }
     let password_hash = Some(app.passwords().hash(body.new_password).await?);
-    let expected_version = state.user(id).map(|user| user.version).filter(|_| state.has(Feature::ConditionalUserUpdates));
+    let expected_version = state.user(id).map(|user| user.version);
     let update =
         UserUpdate { id, username: None, password_hash, role: None, revoke_tokens: body.revoke_tokens, expected_version };
     let shared_id = state.user(id).and_then(|user| password_change_id(&state, user));
@@ -145,17 +145,9 @@ async fn may_change(app: &App, caller: &Caller, id: UserId, what: &str) -> Resul
     if target == Some(Role::Admin) { caller.require_administrator(what) } else { Ok(()) }
 }
 
-/// Below the cluster version of `revoke_tokens`, a new password always revokes the API tokens. Older control nodes cannot read
-/// the field.
-fn command(app: &App, update: UserUpdate) -> Command {
-    let without = Command::UpdateUser(UserUpdate { revoke_tokens: false, ..update.clone() });
-    let command = Command::UpdateUser(update);
-    if app.store.local_state().check_version(&command).is_some() { without } else { command }
-}
-
 /// `before` is a state from this request. None if another request has overtaken the new password.
 async fn commit_update(app: &App, request: &RequestContext, before: &State, update: &UserUpdate) -> Result<Option<Committed>> {
-    let done = app.commit(request, command(app, update.clone())).await?;
+    let done = app.commit(request, Command::UpdateUser(update.clone())).await?;
     match confirm_password(&app.store, before, update, &done).await {
         Ok(()) => Ok(Some(done)),
         Err(PasswordError::Overtaken) => Ok(None),

@@ -98,12 +98,7 @@ impl Served for model::Volume {
         if let Some(volume) = current.volume(id) {
             delete_data(&change.app, &current, volume).await?;
         }
-        let command = if current.protects_data() {
-            Command::Host(HostCommand::DeleteEmptyVolume { id, force })
-        } else {
-            Command::DeleteVolume { id, force }
-        };
-        change.commit(command).await
+        change.commit(Command::Host(HostCommand::DeleteEmptyVolume { id, force })).await
     }
 }
 
@@ -166,7 +161,7 @@ async fn delete_data(app: &App, state: &State, volume: &Volume) -> Result<()> {
     }
     reject_while_stopping(&name, state.deployments_mounting(volume))?;
     let former = volume.lineage.former_name.as_ref().and_then(|former| state.volume_named(&volume.namespace, former));
-    // An agent from before cluster version 4 stores each volume by name.
+    // A volume from migrated data can be stored by its name.
     let has_same_place = |former: &Volume| !former.stored_by_id && !volume.stored_by_id && former.node == volume.node;
     if let Some(former) = former.filter(|former| former.lineage.is_outdated || has_same_place(former)) {
         let message =

@@ -3,7 +3,7 @@
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State as Shared};
 use ring_api::errors::ErrorCode;
-use ring_api::model::{self, DeliveryState, ObjectReply, Redelivered, RevisionReply, WebhookRequest};
+use ring_api::model::{self, DeliveryState, ObjectReply, Redelivered, RevisionReply, CreateWebhook};
 use ring_api::query;
 use ring_ca::{ids, webhook_secrets};
 use ring_state::{Channel, Command, HookCommand, NewWebhook, State, Webhook};
@@ -39,8 +39,8 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 }
 
 /// Lists the webhooks, without their secrets.
-#[utoipa::path(get, path = "/webhooks", tag = "webhooks", responses((status = 200, body = Vec<model::WebhookDetails>)))]
-async fn list_webhooks(view: StateView) -> Json<Vec<model::WebhookDetails>> {
+#[utoipa::path(get, path = "/webhooks", tag = "webhooks", responses((status = 200, body = Vec<model::Webhook>)))]
+async fn list_webhooks(view: StateView) -> Json<Vec<model::Webhook>> {
     let mut found: Vec<_> = view.state.webhooks().map(|webhook| view::webhook(&view.state, webhook)).collect();
     found.sort_by_key(|webhook| (webhook.webhook.created_at, webhook.webhook.id));
     Json(found)
@@ -48,20 +48,20 @@ async fn list_webhooks(view: StateView) -> Json<Vec<model::WebhookDetails>> {
 
 /// One webhook, without its secret.
 #[utoipa::path(get, path = "/webhooks/{id}", tag = "webhooks", params(("id" = String, Path)),
-    responses((status = 200, body = model::WebhookDetails)))]
-async fn get_webhook(view: StateView, Id(id): Id<WebhookId>) -> Result<Json<model::WebhookDetails>> {
+    responses((status = 200, body = model::Webhook)))]
+async fn get_webhook(view: StateView, Id(id): Id<WebhookId>) -> Result<Json<model::Webhook>> {
     Ok(Json(view::webhook(&view.state, find_webhook(&view.state, id)?)))
 }
 
 /// Creates a webhook. Without a secret in the request, a new one is generated. Only this reply contains it.
-#[utoipa::path(post, path = "/webhooks", tag = "webhooks", request_body = WebhookRequest,
-    responses((status = 200, body = model::WebhookDetails), (status = 422, body = ring_api::problem::Problem)))]
+#[utoipa::path(post, path = "/webhooks", tag = "webhooks", request_body = CreateWebhook,
+    responses((status = 200, body = model::Webhook), (status = 422, body = ring_api::problem::Problem)))]
 async fn create_webhook(
     Shared(app): Shared<App>,
     caller: Caller,
     request: RequestContext,
-    Body(body): Body<WebhookRequest>,
-) -> Result<Json<ObjectReply<model::WebhookDetails>>> {
+    Body(body): Body<CreateWebhook>,
+) -> Result<Json<ObjectReply<model::Webhook>>> {
     let state = app.store.read().await?;
     let Checked { url, shown_url, events, channel } = validate(&app, &state, &body)?;
     let id = WebhookId(ids::derive(request.0, "webhook"));
@@ -88,7 +88,7 @@ struct Checked {
     channel: Channel,
 }
 
-fn validate(app: &App, state: &State, body: &WebhookRequest) -> Result<Checked> {
+fn validate(app: &App, state: &State, body: &CreateWebhook) -> Result<Checked> {
     let mut violations = Vec::new();
     let url = check_url(&body.url, app.webhooks.allow_local);
     if let Err(reason) = &url {
@@ -119,7 +119,7 @@ fn validate(app: &App, state: &State, body: &WebhookRequest) -> Result<Checked> 
     Ok(Checked { url: url.into(), shown_url, events, channel })
 }
 
-fn check_channel(state: &State, body: &WebhookRequest, violations: &mut Vec<Violation>) -> Channel {
+fn check_channel(state: &State, body: &CreateWebhook, violations: &mut Vec<Violation>) -> Channel {
     let mut reject =
         |field: &str, rule, message: String| violations.push(Violation::new(field, &format!("webhook.{field}"), rule, message));
     let format = body.format.as_deref().map(str::parse::<WebhookFormat>).transpose().unwrap_or_else(|reason| {

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use ring_api::manifest::to_manifest;
 use ring_api::model;
 use ring_state::{Deployment, Event, EventKind, EventLevel, Instance, PlacementFailure, RolloutPhase, State};
-use ring_types::{IndexStatus, InstanceState, NodeId, RestartOn};
+use ring_types::{IndexStatus, InstanceState, NodeId, RestartOn, Specification};
+use serde_json::{Map, Value};
 
 use super::jobs;
 use super::verdict::verdict;
@@ -31,7 +32,7 @@ pub(crate) fn deployment(state: &State, deployment: &Deployment) -> model::Deplo
         created_at: deployment.created_at,
         updated_at: deployment.updated_at,
         status: deployment.status,
-        reason: text(jobs::reason(deployment)),
+        reason: jobs::reason(deployment),
         message: text(&deployment.message),
         conditions: deployment.conditions.clone(),
         placement_blocked: deployment.placement_failure.as_ref().is_some_and(PlacementFailure::needs_user),
@@ -49,9 +50,9 @@ pub(crate) fn deployment(state: &State, deployment: &Deployment) -> model::Deplo
         ports: spec.ports.clone(),
         labels: spec.labels.clone(),
         environment: spec.environment.clone(),
-        volumes: spec.volumes.iter().cloned().map(Into::into).collect(),
+        volumes: spec.volumes.clone(),
         resources: spec.resources,
-        health_checks: spec.health_checks.iter().cloned().map(Into::into).collect(),
+        health_checks: spec.health_checks.clone(),
         config: spec.config.clone(),
         network: model::Network { mode: spec.network },
         allow_from: spec.allow_from.clone(),
@@ -61,7 +62,7 @@ pub(crate) fn deployment(state: &State, deployment: &Deployment) -> model::Deplo
         restart: spec.restart,
         timeout: spec.timeout,
         retries: spec.retries,
-        depends_on: spec.depends_on.iter().cloned().map(Into::into).collect(),
+        depends_on: spec.depends_on.clone(),
         on_node_loss: on_node_loss(deployment),
         stop_grace: Some(spec.stop_grace),
         stop_on_disconnect: spec.stop_on_disconnect,
@@ -74,31 +75,27 @@ pub(crate) fn deployment(state: &State, deployment: &Deployment) -> model::Deplo
         has_previous: deployment.previous.is_some(),
         instances: newest_first(state, deployment, jobs::embedded_instances(state, deployment)),
         version: deployment.version.0,
+        verdict: verdict(deployment),
+        release: deployment.membership.release.as_ref().map(ToString::to_string),
+        anonymous_volumes: deployment.anonymous_volumes.clone(),
+        manifest: None,
+        previous: None,
+        warnings: model::Warnings::of(model::WarningKind::Image, state.build_warnings(deployment)),
     }
 }
 
-pub(crate) fn deployment_details(state: &State, found: &Deployment) -> model::DeploymentDetails {
-    let mut details = model::DeploymentDetails::new(deployment(state, found), to_manifest(&found.spec).as_object().cloned());
-    details.release = found.membership.release.as_ref().map(ToString::to_string);
-    details.previous = previous_version(found);
-    details.anonymous_volumes.clone_from(&found.anonymous_volumes);
-    details.verdict = verdict(found);
-    details.warnings = state.build_warnings(found);
-    details
+/// A deployment with the parts that lists omit.
+pub(crate) fn deployment_with_manifest(state: &State, found: &Deployment) -> model::Deployment {
+    model::Deployment { manifest: Some(manifest(&found.spec)), previous: previous_version(found), ..deployment(state, found) }
 }
 
-pub(crate) fn listed_deployment(state: &State, found: &Deployment) -> model::ListedDeployment {
-    let mut listed = model::ListedDeployment::new(deployment(state, found), verdict(found));
-    listed.warnings = state.build_warnings(found);
-    listed
+fn manifest(spec: &Specification) -> Map<String, Value> {
+    if let Value::Object(fields) = to_manifest(spec) { fields } else { Map::new() }
 }
 
 fn previous_version(found: &Deployment) -> Option<model::PreviousVersion> {
     let target = found.rollback_target()?;
-    let mut previous = model::PreviousVersion::default();
-    previous.manifest = to_manifest(&target.spec).as_object().cloned().unwrap_or_default();
-    previous.image_digest.clone_from(&target.image_digest);
-    Some(previous)
+    Some(model::PreviousVersion { manifest: manifest(&target.spec), image_digest: target.image_digest.clone() })
 }
 
 /// Corrects the number of `serving` instances. A completed slot counts, and `replicas: all` omits the nodes that it does not desire.

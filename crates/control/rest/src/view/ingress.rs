@@ -2,15 +2,14 @@
 
 use ring_api::model;
 use ring_state::{ListedRoute, State};
-use ring_types::Feature;
 use ring_types::ingress::{IngressStatus, RouteTls};
 
 use crate::ingress_reports::IngressReport;
 
-pub(crate) fn ingress_settings(state: &State) -> model::FullIngressSettings {
+pub(crate) fn ingress_settings(state: &State) -> model::IngressSettings {
     let settings = state.ingress_settings();
-    let tcp_ports = state.has(Feature::RoutePorts).then(|| settings.allowed_ports().to_string());
-    let mut full = model::FullIngressSettings::from(model::IngressSettings {
+    model::IngressSettings {
+        tcp_ports: Some(settings.allowed_ports().to_string()),
         acme_directory: settings.directory().to_owned(),
         acme_email: settings.acme_email,
         acme_ca: settings.acme_ca,
@@ -19,11 +18,9 @@ pub(crate) fn ingress_settings(state: &State) -> model::FullIngressSettings {
         dns_check: !settings.skip_dns_check,
         trusted_proxies: settings.trusted_proxies.iter().map(ToString::to_string).collect(),
         proxy_protocol: settings.proxy_protocol,
-    });
-    full.trusted_headers = settings.trusted_headers;
-    full.tcp_ports = tcp_ports;
-    full.takeover_ports = settings.takeover_ports.as_ref().map(ToString::to_string);
-    full
+        trusted_headers: settings.trusted_headers,
+        takeover_ports: settings.takeover_ports.as_ref().map(ToString::to_string),
+    }
 }
 
 pub(crate) fn ingress_node(IngressReport { node, status, .. }: IngressReport) -> model::IngressNode {
@@ -36,7 +33,7 @@ pub(crate) fn ingress_node(IngressReport { node, status, .. }: IngressReport) ->
     model::IngressNode { id: node.id, name, address, answered, listening, connections, problems }
 }
 
-pub(crate) fn listed_route(listed: ListedRoute) -> model::FullListedRoute {
+pub(crate) fn listed_route(listed: ListedRoute) -> model::ListedRoute {
     let route = listed.route.as_ref();
     let http = route.filter(|route| route.listen.is_none());
     let tls = route.map(|route| match route.tls {
@@ -44,7 +41,7 @@ pub(crate) fn listed_route(listed: ListedRoute) -> model::FullListedRoute {
         RouteTls::Off => "off",
         RouteTls::Secret(_) => "secret",
     });
-    let mut full = model::FullListedRoute::from(model::ListedRoute {
+    model::ListedRoute {
         route: listed.name,
         host: http.map(|route| route.host.clone()),
         path: http.map(|route| route.path.clone()),
@@ -59,8 +56,7 @@ pub(crate) fn listed_route(listed: ListedRoute) -> model::FullListedRoute {
         source: if listed.from_labels { "labels" } else { "manifest" }.to_owned(),
         ready: listed.ready,
         problem: listed.problem,
-    });
-    full.rules = route.iter().flat_map(|route| route.rules.names()).map(str::to_owned).collect();
-    full.instance_tls = route.is_some_and(|route| route.instance_tls.is_some());
-    full
+        rules: route.iter().flat_map(|route| route.rules.names()).map(str::to_owned).collect(),
+        instance_tls: route.is_some_and(|route| route.instance_tls.is_some()),
+    }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ring_api::model;
 use ring_state::{Deployment, IndexProgress, Instance, Run, State};
-use ring_types::{DeploymentStatus, IndexStatus, Kind};
+use ring_types::{Reason, DeploymentStatus, IndexStatus, Kind};
 
 use super::deployment::{exit, node_name, text};
 
@@ -21,12 +21,12 @@ pub(super) fn embedded_instances<'s>(state: &'s State, job: &'s Deployment) -> V
 }
 
 /// The reason for the status. For a scheduled job and a stopped worker, it is known before the planner records it.
-pub(super) fn reason(deployment: &Deployment) -> &str {
+pub(super) fn reason(deployment: &Deployment) -> Option<Reason> {
     match deployment.schedule.filter(|_| deployment.status == DeploymentStatus::Pending) {
-        Some(progress) if progress.suspended => "suspended",
-        Some(_) => "scheduled",
-        None if deployment.stopped && deployment.spec.kind == Kind::Worker && !deployment.deleting => "stopped",
-        None => &deployment.reason,
+        Some(progress) if progress.suspended => Some(Reason::Suspended),
+        Some(_) => Some(Reason::Scheduled),
+        None if deployment.stopped && deployment.spec.kind == Kind::Worker && !deployment.deleting => Some(Reason::Stopped),
+        None => deployment.reason,
     }
 }
 
@@ -80,7 +80,7 @@ fn run(state: &State, job: &Deployment) -> Option<model::ScheduleRun> {
         scheduled_at: run.scheduled_at,
         manual: run.manual,
         status: job.status,
-        reason: text(&job.reason),
+        reason: job.reason,
         exit_status: job.exit.as_ref().map(|e| exit(state, e)),
     })
 }

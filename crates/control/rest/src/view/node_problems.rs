@@ -3,7 +3,7 @@
 use ring_api::model::NodeProblem;
 use ring_state::{Node, RuntimeOutage, State};
 use ring_types::network::firewall_commands;
-use ring_types::{NodeStatus, Span};
+use ring_types::{DataFormat, NodeStatus, Span};
 
 pub(crate) const NETWORK_BLOCKED: &str = "network_blocked";
 pub(crate) const DISK_PRESSURE: &str = "disk_pressure";
@@ -12,7 +12,7 @@ const SETTLING: Span = Span::seconds(20);
 
 /// The problems of a node, the most serious first. Without `with_causes`, they contain no messages of deployments.
 pub(crate) fn node_problems(state: &State, node: &Node, with_causes: bool) -> Vec<NodeProblem> {
-    let mut problems = Vec::new();
+    let mut problems = Vec::from_iter(other_format(node));
     // The last report of a silent agent is outdated.
     if node.status == NodeStatus::Ready {
         problems.extend(node.outages.iter().map(|outage| runtime_down(node, outage)));
@@ -23,6 +23,14 @@ pub(crate) fn node_problems(state: &State, node: &Node, with_causes: bool) -> Ve
     }
     problems.extend(rejected_copy(node));
     problems
+}
+
+fn other_format(node: &Node) -> Option<NodeProblem> {
+    node.has_other_format().then(|| {
+        let summary = format!("has data format {}", node.info.format);
+        let message = format!("the cluster has format {}, so the node keeps its instances, but gets no changes", DataFormat::CURRENT);
+        NodeProblem::new(NodeProblem::OTHER_FORMAT, summary, message, "ring host upgrade")
+    })
 }
 
 fn rejected_copy(node: &Node) -> Option<NodeProblem> {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_api::model::{self, OverviewEvent, OverviewRow, OverviewUpdate};
+use ring_api::model::{self, OverviewRow, OverviewUpdate};
 use ring_state::{Deployment, State};
 use ring_types::{DeploymentId, ExitStatus, InstanceState, Name, NodeId};
 
@@ -13,7 +13,7 @@ use super::verdict::verdict;
 use crate::auth::{Caller, Resource, Verb};
 
 /// The update for a caller that has the state `sent`. Returns `None` if no visible object has changed.
-pub(crate) fn overview(state: &State, sent: Option<&State>, caller: &Caller) -> Option<OverviewEvent> {
+pub(crate) fn overview(state: &State, sent: Option<&State>, caller: &Caller) -> Option<OverviewUpdate> {
     let changes = match sent {
         Some(sent) => changes_since(state, sent),
         None => Changes { deployments: state.deployments().map(|one| one.id).collect(), nodes: true },
@@ -24,7 +24,7 @@ pub(crate) fn overview(state: &State, sent: Option<&State>, caller: &Caller) -> 
     for id in changes.deployments {
         if let Some(current) = state.deployment(id).filter(is_visible) {
             deployments.push(row(state, current));
-            verdicts.extend(verdict(current).map(|verdict| (id.to_string(), verdict)));
+            verdicts.insert(id.to_string(), verdict(current));
         } else if let Some(old) = sent.and_then(|sent| sent.deployment(id)).filter(is_visible) {
             removed.push(old.id);
         }
@@ -33,10 +33,8 @@ pub(crate) fn overview(state: &State, sent: Option<&State>, caller: &Caller) -> 
     let complete = sent.is_none();
     let is_needed = complete || nodes.is_some() || !deployments.is_empty() || !removed.is_empty();
     let node_problems = nodes.as_ref().map(|_| all_problems(state, caller)).unwrap_or_default();
-    let mut event = OverviewEvent::from(OverviewUpdate { complete, revision: state.revision().0, deployments, removed, nodes });
-    event.node_problems = node_problems;
-    event.verdicts = verdicts;
-    is_needed.then_some(event)
+    let revision = state.revision().0;
+    is_needed.then_some(OverviewUpdate { complete, revision, deployments, removed, nodes, node_problems, verdicts })
 }
 
 /// The parts of the overview that are outdated.
@@ -107,7 +105,7 @@ fn row(state: &State, deployment: &Deployment) -> OverviewRow {
         runtime: spec.runtime,
         image: spec.image.clone(),
         status: deployment.status,
-        reason: text(jobs::reason(deployment)),
+        reason: jobs::reason(deployment),
         message: text(&deployment.message),
         ready: super::deployment::ready_replicas(state, deployment, ready),
         desired: deployment.desired_replicas(),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ring_api::model::{self, FieldChange, ReleaseChange, ReleaseEffect, ReleaseObject};
+use ring_api::model::{self, FieldChange, ReleaseChange, ReleaseEffect, ReleaseObject, Warning, WarningKind};
 use ring_state::{Config, Deployment, RegistryPassword, Release, ReleaseMember, ReleaseOutcome, State};
 use ring_types::{Name, Specification};
 use serde_json::Value;
@@ -63,7 +63,7 @@ pub(crate) fn config_change(from: Option<&Arc<Config>>, to: &Config, caller: &Ca
     if caller.has_permission(Verb::Read, Resource::Configs) {
         change.fields = changes(&from.map_or(Value::Null, |from| stored_contents(from)), &stored_contents(to));
     } else {
-        change.warnings.push("the contents are not shown; to read them, use a token with configs:read".to_owned());
+        change.warnings.push(Warning::new(WarningKind::Hidden, "the contents are not shown; to read them, use a token with configs:read"));
     }
     Some(change)
 }
@@ -93,7 +93,8 @@ pub(crate) fn left_members(state: &State, release: &Release) -> Vec<ReleaseChang
     let with_warning = |left: &Arc<Deployment>| {
         let (mut change, paths) = (change(ReleaseObject::Deployment, &left.spec.name, effect), left.anonymous_volumes.join(", "));
         if release.prune && !paths.is_empty() {
-            change.warnings.push(format!("the prune deletes the data in the anonymous volume {paths} of '{}'", left.spec.name));
+            let text = format!("the prune deletes the data in the anonymous volume {paths} of '{}'", left.spec.name);
+change.warnings.push(Warning::new(WarningKind::AnonymousVolume, text));
         }
         change
     };

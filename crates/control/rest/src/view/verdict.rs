@@ -10,13 +10,10 @@ macro_rules! same_name {
     };
 }
 
-pub(crate) fn verdict(deployment: &Deployment) -> Option<model::Verdict> {
-    let stored = deployment.verdict()?;
+pub(crate) fn verdict(deployment: &Deployment) -> model::Verdict {
+    let stored = deployment.verdict();
     let phase = same_name!(stored.phase, Phase { Progressing, NeedsUser, Done, Failed });
-    let mut verdict = model::Verdict::new(phase, stored.cause.map(cause));
-    verdict.proven = stored.proven;
-    verdict.deadline = stored.deadline;
-    Some(verdict)
+    model::Verdict { phase, cause: stored.cause.map(cause), proven: stored.proven, deadline: stored.deadline }
 }
 
 const fn cause(cause: Cause) -> model::Cause {

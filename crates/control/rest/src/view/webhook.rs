@@ -5,9 +5,9 @@ use ring_state::{Delivery, State, Webhook};
 
 use ring_webhooks::object;
 
-pub(crate) fn webhook(state: &State, webhook: &Webhook) -> model::WebhookDetails {
+pub(crate) fn webhook(state: &State, webhook: &Webhook) -> model::Webhook {
     let backlog = state.backlog(webhook.id);
-    let mut details = model::WebhookDetails::from(model::Webhook {
+    model::Webhook {
         id: webhook.id,
         url: webhook.url.clone(),
         events: webhook.events.iter().map(ToString::to_string).collect(),
@@ -21,10 +21,9 @@ pub(crate) fn webhook(state: &State, webhook: &Webhook) -> model::WebhookDetails
         dropped: webhook.dropped,
         dropped_at: webhook.dropped_at,
         version: webhook.version.0,
-    });
-    details.format = webhook.channel.format.map(|format| format.to_string());
-    details.namespaces = webhook.channel.namespaces.iter().map(ToString::to_string).collect();
-    details
+        format: webhook.channel.format.map(|format| format.to_string()),
+        namespaces: webhook.channel.namespaces.iter().map(ToString::to_string).collect(),
+    }
 }
 
 pub(crate) fn delivery(delivery: &Delivery) -> model::Delivery {

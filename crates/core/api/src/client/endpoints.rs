@@ -12,11 +12,11 @@ use super::sse::Follow;
 use super::{Client, ClientError};
 use crate::LOGS_INCOMPLETE;
 use crate::model::{
-    ApplyReply, AuditEntry, ClusterStatus, Config, CreateJoinToken, CreateNamespace, CreateSecret, CreateToken, CreateUser,
-    CreateVolume, Deployment, DeploymentDetails, DeploymentEvent, DeploymentMetrics, Health, HealthCheckResult, JoinToken,
+    ApplyReply, AuditEntry, ClusterStatus, Config, CreateJoinToken, CreateNamespace, CreateToken, CreateUser,
+    CreateVolume, Deployment, DeploymentEvent, DeploymentMetrics, Health, HealthCheckResult, JoinToken,
     KeyRotation, LogGaps, LogItem, LogLine, LoginReply, LoginRequest, Member, Move, Namespace, Node, NodePatch, NodeUsage,
     ObjectReply, PlanReply, Prune, PruneReply, PutSecret, Rebalance, RebalanceRequest, RevisionReply, ScaleDeployment, Secret,
-    Token, TransferLeader, UpdateUser, User, Volume,
+    Token, TransferLeader, User, Volume,
 };
 use crate::query::{AuditQuery, DeploymentQuery, EventQuery, HealthCheckQuery, LogQuery};
 
@@ -88,19 +88,14 @@ impl Client {
         self.get_at(&with_query("/deployments", &query.encode())).await
     }
 
-    /// Like [`Self::deployments`], with the verdicts.
-    pub async fn listed_deployments(&self, query: &DeploymentQuery) -> Reply<Vec<crate::model::ListedDeployment>> {
-        self.get_at(&with_query("/deployments", &query.encode())).await
-    }
-
-    /// Returns a deployment.
+    /// Returns a deployment with its `manifest`.
     pub async fn deployment(&self, id: DeploymentId) -> Reply<Deployment> {
         self.get_at(&format!("/deployments/{id}")).await
     }
 
-    /// Returns a deployment with its complete specification.
-    pub async fn deployment_details(&self, id: DeploymentId) -> Reply<DeploymentDetails> {
-        self.get_at(&format!("/deployments/{id}")).await
+    /// The same as [`Client::deployment`].
+    pub async fn deployment_details(&self, id: DeploymentId) -> Reply<Deployment> {
+        self.deployment(id).await
     }
 
     /// The usage of the host of a node in the last hour.
@@ -292,11 +287,6 @@ impl Client {
         self.list(namespace).await
     }
 
-    /// Creates or replaces a secret.
-    pub async fn create_secret(&self, secret: &CreateSecret) -> Reply<ObjectReply<Secret>> {
-        self.put_secret(&PutSecret::new(&secret.namespace, &secret.name, secret.value.clone().into_bytes())).await
-    }
-
     /// Creates or replaces a secret with a text or a binary value.
     pub async fn put_secret(&self, secret: &PutSecret) -> Reply<ObjectReply<Secret>> {
         self.create(secret).await
@@ -365,11 +355,6 @@ impl Client {
     /// Creates a user.
     pub async fn create_user(&self, user: &CreateUser) -> Reply<ObjectReply<User>> {
         self.post_to("/users", user).await
-    }
-
-    /// Changes a user.
-    pub async fn update_user(&self, id: UserId, update: &UpdateUser) -> Reply<ObjectReply<User>> {
-        self.call(Request::new(Method::PUT, &format!("/users/{id}")).json(update)?).await
     }
 
     /// Deletes a user.

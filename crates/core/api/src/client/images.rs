@@ -14,7 +14,7 @@ use crate::model::{BlobUpload, CommitImage, FindMissingBlobs, Image, ImageCommit
 const PART_ATTEMPT: Duration = Duration::from_mins(2);
 
 impl Client {
-    /// Lists the stored images by namespace and name, newest first. An older control node answers 404.
+    /// Lists the stored images by namespace and name, newest first.
     pub async fn images(&self, namespace: Option<&str>) -> Result<Vec<Image>, ClientError> {
         self.call(Request::new(Method::GET, &with_options("/images", &[("namespace", namespace)]))).await
     }

@@ -7,8 +7,8 @@ use super::endpoints::{encode_segment, with_namespace};
 use super::send::Request;
 use super::{Client, ClientError};
 use crate::model::{
-    Certificate, ConfigureIngress, CreateDnsZone, DnsZone, FullIngress, FullIngressSettings, FullListedRoute, Ingress,
-    IngressChanges, IngressSettings, ListedRoute, Node, ObjectReply, RevisionReply, SetIngressRole,
+    Certificate, ConfigureIngress, CreateDnsZone, DnsZone, Ingress,
+    IngressSettings, ListedRoute, Node, ObjectReply, RevisionReply, SetIngressRole,
 };
 
 impl Client {
@@ -19,16 +19,6 @@ impl Client {
 
     /// Changes the given ingress settings.
     pub async fn configure_ingress(&self, body: &ConfigureIngress) -> Result<ObjectReply<IngressSettings>, ClientError> {
-        self.call(Request::new(Method::PUT, "/ingress").json(body)?).await
-    }
-
-    /// Like [`Self::ingress`], with the rules for headers and ports.
-    pub async fn full_ingress(&self) -> Result<FullIngress, ClientError> {
-        self.call(Request::new(Method::GET, "/ingress")).await
-    }
-
-    /// Like [`Self::configure_ingress`], with the rules for headers and ports.
-    pub async fn change_ingress(&self, body: &IngressChanges) -> Result<ObjectReply<FullIngressSettings>, ClientError> {
         self.call(Request::new(Method::PUT, "/ingress").json(body)?).await
     }
 
@@ -54,11 +44,6 @@ impl Client {
 
     /// Lists the routes of one or all namespaces.
     pub async fn routes(&self, namespace: Option<&str>) -> Result<Vec<ListedRoute>, ClientError> {
-        self.call(Request::new(Method::GET, &with_namespace("/routes", namespace))).await
-    }
-
-    /// Like [`Self::routes`], with their rules.
-    pub async fn full_routes(&self, namespace: Option<&str>) -> Result<Vec<FullListedRoute>, ClientError> {
         self.call(Request::new(Method::GET, &with_namespace("/routes", namespace))).await
     }
 

@@ -11,8 +11,6 @@ use crate::query::{LogQuery, LogSearchQuery};
 impl Client {
     /// Streams the output of a deployment. With `follow`, the stream continues with new lines. If a control node fails, another
     /// one continues the stream.
-    ///
-    /// Without `follow`, control nodes of earlier releases return nothing. Use [`Client::logs`] for their newest lines.
     pub fn output(&self, id: DeploymentId, query: &LogQuery) -> Follow<LogItem> {
         let (path, query) = (format!("/deployments/{id}/logs"), query.encode());
         Follow::new(self.clone(), if query.is_empty() { path } else { format!("{path}?{query}") })
@@ -20,8 +18,6 @@ impl Client {
 
     /// Searches the output of a namespace on all its nodes. The search is finished only after an event with
     /// [`LogSearchEvent::end`], because another control node cannot continue it.
-    ///
-    /// Control nodes of earlier releases answer with the error `route.not_found`.
     pub fn search_logs(&self, namespace: &Name, query: &LogSearchQuery) -> Follow<LogSearchEvent> {
         Follow::new(self.clone(), namespace_path(namespace, query))
     }

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::send::{AttemptError, Request, connection_error};
 use super::{Client, ClientError};
-use crate::model::{Deployment, ListedDeployment};
+use crate::model::Deployment;
 use crate::query::DeploymentQuery;
 
 /// Maximum wait of one request.
@@ -19,8 +19,7 @@ const MAX_WAIT: Duration = Duration::from_secs(10);
 pub struct Seen(Option<header::HeaderValue>);
 
 impl Client {
-    /// Waits until the deployment differs from `seen`. Returns `None` if nothing changes for some seconds. Control nodes of
-    /// earlier releases answer immediately.
+    /// Waits until the deployment differs from `seen`. Returns `None` if nothing changes for some seconds.
     ///
     /// # Errors
     /// As for every request.
@@ -37,26 +36,6 @@ impl Client {
         query: &DeploymentQuery,
         seen: &mut Seen,
     ) -> Result<Option<Vec<Deployment>>, ClientError> {
-        self.wait_for_change(&super::endpoints::with_query("/deployments", &query.encode()), seen).await
-    }
-
-    /// As [`Self::changed_deployment`], with the verdict.
-    ///
-    /// # Errors
-    /// As for every request.
-    pub async fn changed_verdict(&self, id: DeploymentId, seen: &mut Seen) -> Result<Option<ListedDeployment>, ClientError> {
-        self.wait_for_change(&format!("/deployments/{id}"), seen).await
-    }
-
-    /// As [`Self::changed_deployments`], with the verdicts.
-    ///
-    /// # Errors
-    /// As for every request.
-    pub async fn changed_verdicts(
-        &self,
-        query: &DeploymentQuery,
-        seen: &mut Seen,
-    ) -> Result<Option<Vec<ListedDeployment>>, ClientError> {
         self.wait_for_change(&super::endpoints::with_query("/deployments", &query.encode()), seen).await
     }
 

@@ -37,7 +37,6 @@ mod trust;
 mod volumes;
 mod webhooks;
 
-#[doc(hidden)]
 pub use self::http::{Route, http_client};
 pub use download::Download;
 pub use error::{ClientError, Failure};
@@ -45,12 +44,10 @@ pub use exec::{ExecReceiver, ExecSender, ExecSession};
 pub use forward::Forward;
 pub use hosts::{BY_HOST, HostError, Hosts};
 pub use long_poll::Seen;
-#[doc(hidden)]
 pub use relay::Relay;
 pub use releases::ApplyOptions;
 pub use sse::Follow;
 pub use tls::{Trust, TrustError};
-#[doc(hidden)]
 pub use trust::TokenSource;
 
 pub use crate::tls::{Fingerprint, FingerprintError, TlsFailure};
@@ -60,8 +57,6 @@ use std::time::Duration;
 
 use ring_types::Name;
 
-#[allow(deprecated)]
-pub use crate::released::Patience;
 use format_check::MatchingHosts;
 use tls::TlsSettings;
 
@@ -165,7 +160,6 @@ impl Client {
     }
 
     /// Uses this key for all changes, so that another process can repeat them. The control nodes execute one request for each route.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_idempotency_key(mut self, key: &str) -> Self {
         self.idempotency_key = Some(key.into());
@@ -180,14 +174,13 @@ impl Client {
     }
 
     /// Stores the namespace that the context of the command line sets. Its commands resolve names with it. No request uses it.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_context_namespace(mut self, namespace: Option<Name>) -> Self {
         self.context_namespace = namespace;
         self
     }
 
-    #[doc(hidden)]
+    /// The namespace of [`Client::with_context_namespace`].
     pub const fn context_namespace(&self) -> Option<&Name> {
         self.context_namespace.as_ref()
     }

@@ -1,4 +1,4 @@
-//! Problems, silences and the past. Control nodes of earlier releases answer with status 404.
+//! Problems, silences and the past.
 
 use reqwest::Method;
 use ring_types::{Name, Span};

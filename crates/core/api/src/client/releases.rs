@@ -1,4 +1,4 @@
-//! Requests for releases and canaries. They require cluster version 5.
+//! Requests for releases and canaries.
 
 use reqwest::Method;
 use ring_types::DeploymentId;
@@ -10,11 +10,11 @@ use super::ordered::OrderedManifest;
 use super::send::Request;
 use super::{Client, ClientError};
 use crate::model::{
-    AbortRelease, ApplyDetails, ApplyReply, Canary, PlanDetails, PromoteRelease, Release, ReleaseDetails, ReleaseDiff,
+    AbortRelease, ApplyReply, Canary, PlanReply, PromoteRelease, Release, ReleaseDetails, ReleaseDiff,
     ReleaseReply, RollbackRelease, Traffic,
 };
 
-/// The options of an apply. All except `force`, `rerun` and `repeat` need a manifest with `release`, which servers of earlier releases reject.
+/// The options of an apply. All except `force`, `rerun` and `repeat` need a manifest with `release`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ApplyOptions {
@@ -26,13 +26,13 @@ pub struct ApplyOptions {
     pub prune: bool,
     /// Rejects the request unless the newest release has this number. 0 requires an empty history.
     pub if_release: Option<u64>,
-    /// Runs finished jobs again, in the order of their dependencies. `reruns` in the reply says whether the cluster supports it.
+    /// Runs finished jobs again, in the order of their dependencies.
     pub rerun: bool,
-    /// The labels of deployments that get new instances although they are unchanged. It needs [`PlanDetails::complete_apply`].
+    /// The labels of deployments that get new instances although they are unchanged.
     pub repeat: Vec<String>,
-    /// The names of the files of the manifest, for the history. Earlier servers ignore them.
+    /// The names of the files of the manifest, for the history.
     pub files: Vec<String>,
-    /// The release keeps the members that the manifest lacks. It needs [`PlanDetails::complete_apply`].
+    /// The release keeps the members that the manifest lacks.
     pub partial: bool,
 }
 
@@ -71,7 +71,7 @@ impl Client {
         manifest: &serde_json::Value,
         labels: &[&str],
         options: &ApplyOptions,
-    ) -> Result<ApplyDetails, ClientError> {
+    ) -> Result<ApplyReply, ClientError> {
         self.call(Request::new(Method::POST, &options.path(false)).json(&OrderedManifest { manifest, labels })?).await
     }
 
@@ -81,7 +81,7 @@ impl Client {
         manifest: &serde_json::Value,
         labels: &[&str],
         options: &ApplyOptions,
-    ) -> Result<PlanDetails, ClientError> {
+    ) -> Result<PlanReply, ClientError> {
         self.call(Request::new(Method::POST, &options.path(true)).json(&OrderedManifest { manifest, labels })?).await
     }
 

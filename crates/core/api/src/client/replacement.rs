@@ -9,8 +9,6 @@ use crate::model::{CreateJoinToken, JoinToken, ObjectReply};
 
 impl Client {
     /// Creates a join token with which one host continues as the existing or removed node with this name or id.
-    ///
-    /// A control node that supports only cluster version 4 returns a token for new nodes. Its join command lacks `--replace`.
     pub async fn create_replacement_token(
         &self,
         node: &str,

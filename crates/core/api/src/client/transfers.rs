@@ -15,7 +15,7 @@ use crate::model::{MoveVolume, Transfer, VolumeStatus};
 const SLOW_ATTEMPT: Duration = Duration::from_secs(40);
 
 impl Client {
-    /// Lists the backups and running transfers of local volumes. An older control node answers 400 or 404.
+    /// Lists the backups and running transfers of local volumes.
     pub async fn volume_statuses(&self, namespace: Option<&str>) -> Result<Vec<VolumeStatus>, ClientError> {
         self.call(Request::new(Method::GET, &with_options("/volumes/status", &[("namespace", namespace)]))).await
     }

@@ -24,7 +24,6 @@ pub trait TokenSource: Debug + Send + Sync {
 }
 
 impl Client {
-    #[doc(hidden)]
     #[must_use]
     pub fn with_token_source(self, source: Arc<dyn TokenSource>) -> Self {
         Self { token: None, source: Some(source), ..self }

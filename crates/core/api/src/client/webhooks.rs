@@ -6,7 +6,7 @@ use ring_types::{DeliveryId, WebhookId};
 use super::send::Request;
 use super::{Client, ClientError};
 use crate::model::{
-    CreateWebhook, Delivery, DeliveryState, ObjectReply, Redelivered, RevisionReply, Webhook, WebhookDetails, WebhookRequest,
+    CreateWebhook, Delivery, DeliveryState, ObjectReply, Redelivered, RevisionReply, Webhook,
 };
 
 impl Client {
@@ -22,16 +22,6 @@ impl Client {
 
     /// Creates a webhook.
     pub async fn create_webhook(&self, webhook: &CreateWebhook) -> Result<ObjectReply<Webhook>, ClientError> {
-        self.call(Request::new(Method::POST, "/webhooks").json(webhook)?).await
-    }
-
-    /// Lists webhooks with their formats.
-    pub async fn webhooks_with_details(&self) -> Result<Vec<WebhookDetails>, ClientError> {
-        self.call(Request::new(Method::GET, "/webhooks")).await
-    }
-
-    /// Creates a webhook of any format.
-    pub async fn add_webhook(&self, webhook: &WebhookRequest) -> Result<ObjectReply<WebhookDetails>, ClientError> {
         self.call(Request::new(Method::POST, "/webhooks").json(webhook)?).await
     }
 

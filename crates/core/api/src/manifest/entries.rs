@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use ring_types::{Name, ReleasePolicy, Specification};
 
-/// A valid manifest with all defaults filled in. It gains fields, so other programs use `Manifest`.
-#[doc(hidden)]
+use crate::model::Warnings;
+
+/// A valid manifest with all defaults filled in.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ParsedManifest {
+pub struct Manifest {
     /// With a release, the manifest has a deployment, and all its deployments and configs are in one namespace.
     pub release: Option<ReleasePolicy>,
     /// Namespaces in the order of the text.
@@ -17,7 +18,7 @@ pub struct ParsedManifest {
     /// The values that the apply stores.
     pub secret_values: Vec<SecretValueEntry>,
     /// Deployments in the order of the text.
-    pub deployments: Vec<ParsedDeployment>,
+    pub deployments: Vec<DeploymentEntry>,
 }
 
 /// A namespace of a manifest.
@@ -30,11 +31,13 @@ pub struct NamespaceEntry {
 }
 
 /// The value of a secret in a request.
-#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq)]
 pub struct SecretValueEntry {
+    /// Namespace.
     pub namespace: Name,
+    /// Name.
     pub name: Name,
+    /// The bytes of the value.
     pub value: Vec<u8>,
 }
 
@@ -62,9 +65,8 @@ pub struct ConfigEntry {
 }
 
 /// A deployment of a manifest.
-#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq)]
-pub struct ParsedDeployment {
+pub struct DeploymentEntry {
     /// Key in the manifest.
     pub label: String,
     /// Specification.
@@ -72,12 +74,12 @@ pub struct ParsedDeployment {
     /// The value of `config.password`. It is stored encrypted and is never part of the specification.
     pub registry_password: Option<String>,
     /// Warnings about the deployment.
-    pub warnings: Vec<String>,
+    pub warnings: Warnings,
 }
 
-impl std::fmt::Debug for ParsedDeployment {
+impl std::fmt::Debug for DeploymentEntry {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let mut out = f.debug_struct("ParsedDeployment");
+        let mut out = f.debug_struct("DeploymentEntry");
         out.field("label", &self.label).field("spec", &self.spec).field("warnings", &self.warnings).finish_non_exhaustive()
     }
 }

@@ -66,7 +66,7 @@ fn inline_files(
     }
     let Value::Map(fields) = &mut config.value else { return };
     fields.retain(|entry| !matches!(entry.key.as_str(), "data" | "files" | "binary"));
-    // Servers of earlier releases do not support `binary`.
+    // Text stays in `data`, so that each content has one form.
     let contents = [("data", data), ("binary", binary)].into_iter().filter(|(field, all)| *field == "data" || !all.is_empty());
     fields.extend(contents.map(|(field, all)| {
         let (key, value) = (field.to_owned(), Node { value: Value::Map(all), line: config.line });

@@ -2,7 +2,7 @@
 
 use ring_types::{Rule, Violation};
 
-use super::compat::short_forms;
+use super::spellings::short_forms;
 use super::syntax::{Entry, Node, Value, documents};
 use super::table::{FieldPath, Reader};
 

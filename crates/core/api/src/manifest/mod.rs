@@ -7,17 +7,18 @@
 
 #[doc(hidden)]
 pub mod client_fields;
-mod compat;
 pub mod compose;
 mod defaults;
 mod entries;
 pub(crate) mod fields;
 mod files;
+pub(crate) mod list_json;
 mod local_mounts;
 mod read;
 mod request;
 mod schema;
 mod schema_forms;
+mod spellings;
 mod syntax;
 pub(crate) mod table;
 #[cfg(test)]
@@ -25,11 +26,8 @@ mod tests;
 mod variables;
 mod write;
 
-#[allow(deprecated)]
-pub use crate::released::NotReplaced;
-pub use crate::released::manifest::{DeploymentEntry, Manifest, reply_to_manifest};
 pub use defaults::{Defaults, set_defaults};
-pub use entries::{ConfigEntry, NamespaceEntry, ParsedDeployment, ParsedManifest, SecretValueEntry};
+pub use entries::{ConfigEntry, NamespaceEntry, DeploymentEntry, Manifest, SecretValueEntry};
 pub use fields::SECTIONS;
 pub use files::{take_in_files, take_in_files_as_bytes};
 pub use local_mounts::convert_local_mounts;
@@ -37,4 +35,4 @@ pub use schema::{request_schemas, schema};
 pub use syntax::{Entry, MAX_DEPLOYMENTS, MAX_MISTAKES, ManifestError, Node, Value};
 pub use table::{Field, Section};
 pub use variables::{EnvFileError, ExpandError, Interpolated, TooLong, Unset, Variables, expand, interpolate, interpolate_text};
-pub use write::{release_to_manifest, required_features, to_manifest};
+pub use write::to_manifest;

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use ring_types::{Rule, Violation};
 
-use super::entries::{ParsedDeployment, ParsedManifest};
+use super::entries::{DeploymentEntry, Manifest};
 use super::fields::{ClientOnly, MANIFEST, read_deployment};
 use super::syntax::{ManifestError, Node, documents, foreign};
 use super::table::{FieldPath, Reader};
 
-impl ParsedManifest {
+impl Manifest {
     /// Reads the JSON form that the command line sends. A single deployment is also valid.
     ///
     /// # Errors
@@ -21,10 +21,10 @@ impl ParsedManifest {
     /// Converts a tree to a manifest. The variables must be replaced, and the files must be read.
     ///
     /// # Errors
-    /// [`ManifestError::Invalid`] with all violations, or [`ManifestError::Syntax`] for a file of another program.
+    /// [`ManifestError::Invalid`] with all violations, or [`ManifestError::Foreign`] for a file of another program.
     pub fn from_tree(tree: &Node) -> Result<Self, ManifestError> {
         if let Some(message) = foreign::explain_tree(tree) {
-            return Err(ManifestError::Syntax { message });
+            return Err(ManifestError::Foreign { message });
         }
         let mut reader = Reader::default();
         let manifest = Self::read(&mut reader, tree);
@@ -105,7 +105,7 @@ impl ParsedManifest {
 }
 
 /// The labels of deployments in a dependency cycle. Empty if there is none.
-fn find_cycle(entries: &[ParsedDeployment]) -> Vec<String> {
+fn find_cycle(entries: &[DeploymentEntry]) -> Vec<String> {
     let mut by_name = BTreeMap::new();
     for (i, entry) in entries.iter().enumerate() {
         by_name.insert((entry.spec.namespace.as_str(), entry.spec.name.as_str()), i);

@@ -1,10 +1,10 @@
-//! Converts a tree to the body of a request, in the form that servers of all releases accept.
+//! Converts a tree to the body of a request.
 
 use std::borrow::Cow;
 
 use serde_json::Value as Json;
 
-use super::compat::short_forms;
+use super::spellings::short_forms;
 use super::defaults::{Defaults, set_defaults, set_if_absent};
 use super::fields::{DEPLOYMENT, MANIFEST};
 use super::syntax::documents::is_deployment;
@@ -22,7 +22,7 @@ impl Node {
 
 fn json(node: &Node, shape: Shape) -> Json {
     match (&node.value, shape) {
-        // Servers of earlier releases accept only `true` and `false`.
+        // The schema of a request has only `true` and `false`.
         (Value::Number(_), Shape::Boolean) => node.as_bool().map_or_else(|| node.to_plain_json(), Json::from),
         // As a text, the content keeps the spelling of its numbers.
         (Value::Map(_) | Value::List(_), Shape::Content) => node.to_json_text().into(),
@@ -34,7 +34,7 @@ fn json(node: &Node, shape: Shape) -> Json {
     }
 }
 
-/// The manifest with all names, namespaces and long forms, as servers of earlier releases need it.
+/// The manifest with all names, namespaces and long forms.
 fn complete(tree: &Node) -> Cow<'_, Node> {
     let objects = |key: &str| tree.get(key).is_some_and(|node| node.entries().is_some());
     if !is_deployment(tree) && !objects("deployments") && !objects("configs") {

@@ -34,12 +34,25 @@ pub fn schema() -> Value {
 }
 
 /// The schemas of the body of `POST /deployments`, as components of an OpenAPI document. `ApplyRequest` is the body. The other
-/// names start with `Manifest`.
+/// names start with `Manifest`, except `HealthCheck`, which is for replies.
 pub fn request_schemas() -> Map<String, Value> {
     let mut all = Target::Request.definitions();
     let forms = [MANIFEST.shape(), DEPLOYMENT.shape()].map(|shape| Target::Request.value(shape));
     all.insert("ApplyRequest".to_owned(), json!({ "description": "A manifest, or a single deployment.", "anyOf": forms }));
+    all.insert("HealthCheck".to_owned(), reply_check(all["ManifestHealthCheck"].clone()));
     all
+}
+
+/// A health check in a reply. Its `command` is always a text.
+fn reply_check(mut schema: Value) -> Value {
+    schema["description"] = "A health check with the fields of a manifest, except that `command` is always a text.".into();
+    schema["properties"]["command"] = json!({ "type": "string", "description": "The command, as a shell would read it." });
+    schema["properties"]["program"] = json!({
+        "type": "array",
+        "items": { "type": "string" },
+        "description": "The words of `command`, if it runs without a shell."
+    });
+    schema
 }
 
 impl Target {
@@ -92,9 +105,6 @@ impl Target {
         let about = format!("{} {default}", without_links(field.about));
         if !about.trim().is_empty() {
             schema["description"] = about.trim().into();
-        }
-        if let [(feature, None)] = row.features {
-            schema["x-cluster-version"] = feature.version().0.into();
         }
         schema
     }

@@ -40,10 +40,8 @@ fn add_form(schema: &mut Value, form: Value) {
         return;
     }
     let mut first = schema.take();
-    for key in ["description", "x-cluster-version"] {
-        if let Some(note) = first.as_object_mut().and_then(|keywords| keywords.remove(key)) {
-            schema[key] = note;
-        }
+    if let Some(note) = first.as_object_mut().and_then(|keywords| keywords.remove("description")) {
+        schema["description"] = note;
     }
     schema["anyOf"] = json!([first, form]);
 }
@@ -64,7 +62,7 @@ fn further_forms(title: &str) -> Vec<(&'static str, Value)> {
     }
 }
 
-/// The fields that `compat::replaced` converts.
+/// The fields that `spellings::replaced` converts.
 fn replaced_fields(title: &str) -> &'static [(&'static str, &'static str)] {
     match title {
         "Restart" => &[

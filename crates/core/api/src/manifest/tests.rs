@@ -4,8 +4,8 @@ use ring_types::{Cpu, EnvValue, Kind, Memory, NetworkMode, OnNodeLoss, Permissio
 
 use super::*;
 
-fn read(text: &str) -> Result<ParsedManifest, ManifestError> {
-    ParsedManifest::from_tree(&Node::from_yaml(text)?)
+fn read(text: &str) -> Result<Manifest, ManifestError> {
+    Manifest::from_tree(&Node::from_yaml(text)?)
 }
 
 fn violations(text: &str) -> Vec<Violation> {
@@ -90,7 +90,7 @@ fn yaml_and_the_json_sent_for_it_mean_the_same() {
     let text = "deployments: {a: {name: a, namespace: n, image: 'a:1', environment: {V: 1.10, W: 0x1F, B: false}}}";
     let tree = Node::from_yaml(text).unwrap();
     let sent = serde_json::to_vec(&tree.to_json()).unwrap();
-    assert_eq!(ParsedManifest::from_json(&sent).unwrap(), ParsedManifest::from_tree(&tree).unwrap());
+    assert_eq!(Manifest::from_json(&sent).unwrap(), Manifest::from_tree(&tree).unwrap());
 }
 
 #[test]
@@ -159,7 +159,7 @@ deployments:
 
 #[test]
 fn a_single_deployment_is_a_manifest() {
-    let manifest = ParsedManifest::from_json(br#"{"name": "a", "namespace": "n", "image": "x"}"#).unwrap();
+    let manifest = Manifest::from_json(br#"{"name": "a", "namespace": "n", "image": "x"}"#).unwrap();
     assert_eq!((manifest.deployments.len(), manifest.deployments[0].label.as_str()), (1, "a"));
 }
 
@@ -182,7 +182,7 @@ fn files_of_configs_become_data() {
     let text = "configs: {c: {namespace: n, name: c, data: '{\"a\": {\"x\": 1}}', files: {b: b.txt}}}\ndeployments: {}";
     let mut tree = Node::from_yaml(text).unwrap();
     take_in_files(&mut tree, |path, interpolate| Ok(format!("{path} {interpolate}"))).unwrap();
-    let manifest = ParsedManifest::from_tree(&tree).unwrap();
+    let manifest = Manifest::from_tree(&tree).unwrap();
     assert_eq!(manifest.configs[0].data["a"], r#"{"x":1}"#);
     assert_eq!(manifest.configs[0].data["b"], "b.txt false");
 }
@@ -215,7 +215,7 @@ fn files_of_any_bytes_become_contents() {
     let mut tree = Node::from_yaml(text).unwrap();
     let contents = |path: &str| if path == "a.png" { b"\x89PNG\r\n\xff\x00".to_vec() } else { b"\xef\xbb\xbfhi\r\n".to_vec() };
     take_in_files_as_bytes(&mut tree, |path, _| Ok(contents(path))).unwrap();
-    let config = ParsedManifest::from_json(tree.to_json().to_string().as_bytes()).unwrap().configs.remove(0);
+    let config = Manifest::from_json(tree.to_json().to_string().as_bytes()).unwrap().configs.remove(0);
     assert_eq!((&config.binary["logo"], config.data["motd"].as_bytes()), (&contents("a.png"), &*contents("b.txt")));
     assert_eq!((config.binary.len(), config.data.len()), (1, 1));
 }

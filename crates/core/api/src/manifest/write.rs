@@ -1,62 +1,80 @@
-//! Converts specifications and replies to the form of a manifest.
+//! Converts manifests and specifications to JSON.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-use ring_types::{Feature, ReleasePolicy, Specification};
-use serde_json::Value as Json;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use ring_types::{ReleasePolicy, Specification};
+use serde_json::{Value as Json, json};
 
-use super::fields::{DEPLOYMENT, DeploymentFields};
-use super::table::{Shape, ToJson, present};
-use crate::model::{DeploymentOptions, RouteSpec};
+use super::entries::{ConfigEntry, DeploymentEntry, Manifest, SecretValueEntry};
+use super::fields::DeploymentFields;
+use super::table::{ToJson, present};
+use crate::model::DeploymentOptions;
 
 /// A specification as one deployment of a manifest. Reading the result gives the same specification.
 ///
-/// Fields that need a cluster version appear only if the specification uses them, so servers of earlier releases accept the
-/// result. A specification has no registry password: a caller has to add `config.password` beside `config.username`.
-#[doc(hidden)]
+/// A specification has no registry password: a caller has to add `config.password` beside `config.username`.
 pub fn to_manifest(spec: &Specification) -> Json {
     DeploymentFields::from(spec).to_json()
 }
 
-/// The field `release` of a manifest. Servers of earlier releases accept it unless it has `watch`.
-#[doc(hidden)]
-pub fn release_to_manifest(release: &ReleasePolicy) -> Json {
-    let (name, on_failure) = (serde_json::json!(release.name), serde_json::json!(release.on_failure));
-    present([("name", name), ("on_failure", on_failure), ("watch", release.watch.to_json())])
-}
-
-/// The features of the cluster that the manifest of a specification needs.
-#[doc(hidden)]
-pub fn required_features(spec: &Specification) -> BTreeSet<Feature> {
-    let mut found = BTreeSet::new();
-    add_features(&to_manifest(spec), DEPLOYMENT.shape(), &mut found);
-    found
-}
-
-fn add_features(value: &Json, shape: Shape, found: &mut BTreeSet<Feature>) {
-    for item in value.as_array().into_iter().flatten() {
-        add_features(item, shape.of_items(), found);
-    }
-    for (key, entry) in value.as_object().into_iter().flatten() {
-        let row = shape.layout().and_then(|layout| layout.row(key));
-        let used = row.into_iter().flat_map(|row| row.features).filter(|(_, applies)| applies.is_none_or(|to| to(value)));
-        found.extend(used.map(|(feature, _)| *feature));
-        add_features(entry, shape.of_entry(key), found);
+impl Manifest {
+    /// The body of the request that applies the manifest. It contains registry passwords and the values of secrets.
+    ///
+    /// Reading it gives the same manifest, except for the order of the entries and the warnings about ignored fields.
+    pub fn to_json(&self) -> Json {
+        let Self { release, namespaces, configs, secret_values, deployments } = self;
+        let mut body = present([
+            ("release", release.as_ref().map(release_json).unwrap_or_default()),
+            ("namespaces", namespaces.iter().map(|entry| (&entry.label, json!({ "name": entry.name }))).collect()),
+            ("configs", configs.iter().map(|entry| (&entry.label, config_json(entry))).collect()),
+            ("secret_values", secret_values.iter().map(secret_json).collect()),
+        ]);
+        // Without any of its maps, an empty manifest would be invalid.
+        body["deployments"] = deployments.iter().map(|entry| (&entry.label, entry.to_json())).collect();
+        body
     }
 }
 
-#[doc(hidden)]
+impl DeploymentEntry {
+    /// The deployment as a manifest has it, with its registry password.
+    pub fn to_json(&self) -> Json {
+        let mut fields = to_manifest(&self.spec);
+        if let Some(password) = &self.registry_password {
+            fields["config"]["password"] = password.as_str().into();
+        }
+        fields
+    }
+}
+
+fn release_json(ReleasePolicy { name, on_failure, watch }: &ReleasePolicy) -> Json {
+    present([("name", json!(name)), ("on_failure", json!(on_failure)), ("watch", watch.to_json())])
+}
+
+fn config_json(ConfigEntry { label: _, namespace, name, data, binary, labels }: &ConfigEntry) -> Json {
+    let binary: BTreeMap<_, _> = binary.iter().map(|(key, bytes)| (key, STANDARD.encode(bytes))).collect();
+    let mut fields =
+        present([("namespace", json!(namespace)), ("name", json!(name)), ("binary", json!(binary)), ("labels", json!(labels))]);
+    // A config without contents needs the empty map.
+    fields["data"] = json!(data);
+    fields
+}
+
+fn secret_json(SecretValueEntry { namespace, name, value }: &SecretValueEntry) -> (String, String) {
+    (format!("{namespace}/{name}"), STANDARD.encode(value))
+}
+
 impl From<&Specification> for DeploymentOptions {
     fn from(spec: &Specification) -> Self {
-        // Each of these fields needs a feature. The check keeps lists of thousands of plain deployments fast.
-        if spec.features().next().is_none() {
-            return Self::default();
+        let routes = spec.routes.clone();
+        // The check keeps lists of thousands of plain deployments fast.
+        if spec.schedule.is_none() && spec.parallel.is_none() && spec.concurrency.is_none() && spec.container.is_none() {
+            return Self { routes, ..Self::default() };
         }
         // The type ignores the other fields. The round-trip test shows that it reads all values of its own.
         let mut manifest = to_manifest(spec);
-        // The released form of a route lacks later protocols, so it shows the nearest older one.
         manifest["routes"] = Json::Array(Vec::new());
-        let routes = spec.routes.iter().map(|route| RouteSpec::from(&route.clone().into())).collect();
         Self { routes, ..serde_json::from_value(manifest).unwrap_or_default() }
     }
 }

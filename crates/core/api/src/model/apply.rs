@@ -6,7 +6,7 @@ use ring_types::DeploymentId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::words;
+use super::{AppliedRelease, AppliedSecret, words};
 
 /// Body of `POST /deployments`: a manifest as JSON. The keys of the maps are labels.
 // `Manifest::from_json` reads the body, and `manifest::request_schemas` replaces this schema in the OpenAPI document.
@@ -63,8 +63,8 @@ pub struct Applied {
     /// Effect of the request.
     pub outcome: ApplyOutcome,
     /// Warnings about the deployment.
-    #[serde(default)]
-    pub warnings: Vec<String>,
+    #[serde(flatten)]
+    pub warnings: super::Warnings,
 }
 
 /// A deployment whose instances use old contents of a config, because they were created before the config changed.
@@ -79,7 +79,7 @@ pub struct Outdated {
 }
 
 /// Reply to `POST /deployments`. The order is that of the manifest.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ApplyReply {
     /// All deployments of the manifest.
     pub deployments: Vec<Applied>,
@@ -88,4 +88,13 @@ pub struct ApplyReply {
     pub outdated: Vec<Outdated>,
     /// Log index of the change.
     pub revision: u64,
+    /// Absent if the manifest has no `release`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<AppliedRelease>,
+    /// The new ids of the unchanged jobs that run again. Absent without `rerun`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reruns: Option<Vec<DeploymentId>>,
+    /// The result for each entry of `secret_values`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub secrets: Vec<AppliedSecret>,
 }

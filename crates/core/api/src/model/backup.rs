@@ -61,7 +61,7 @@ pub struct Backup {
     /// The dump comes from a script that can hide a failure, and has not confirmed it.
     #[serde(default)]
     pub unverified: bool,
-    /// A restore without an id takes this backup. Older releases take the newest one.
+    /// A restore without an id takes this backup.
     #[serde(default)]
     pub preferred: bool,
 }

@@ -74,7 +74,7 @@ pub struct Node {
     /// GPUs. Absent if the node has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gpus: Option<NodeGpus>,
-    /// The part of the node in the cluster network. Older control nodes omit it.
+    /// The part of the node in the cluster network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<NetworkNode>,
     /// Number of assigned or running instances.
@@ -210,13 +210,13 @@ pub struct ClusterStatus {
     /// Release of the control node that answers.
     #[serde(default)]
     pub server_version: String,
-    /// The newest format of log entries that all control nodes support. It increases when all of them support a newer one.
+    /// The data format of the cluster.
     #[serde(default)]
     pub level: u32,
-    /// The newest level that the release of this control node supports.
+    /// The data format of the program of this control node.
     #[serde(default)]
     pub level_of_release: u32,
-    /// Names of the control nodes that do not support this level, or have not reported theirs.
+    /// Names of the control nodes that report another data format.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lagging: Vec<String>,
     /// Fingerprint of the certificate authority, as join tokens contain it.

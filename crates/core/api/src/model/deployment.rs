@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use ring_types::{
-    Autoscale, Condition, Dependency, DeploymentId, DeploymentStatus, EnvValue, HealthCheck, ImageConfig, Kind, NetworkMode,
-    OnNodeLoss, Placement, Port, Resources, RestartPolicy, RuntimeKind, Span, Timestamp, Volume,
+    Autoscale, CheckSpec, Condition, DependencySpec, DeploymentId, DeploymentStatus, EnvValue, ImageConfig, Kind, MountSpec, NetworkMode,
+    OnNodeLoss, Placement, Port, Reason, Resources, RestartPolicy, RuntimeKind, Span, Timestamp,
 };
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{DeploymentOptions, ExitStatus, IndexCounts, Instance, RunOrigin, Verdict, words};
+use super::schema_names::{HealthCheck, ManifestDependency, ManifestDeployment, ManifestMount};
+use super::{DeploymentOptions, ExitStatus, IndexCounts, Instance, RunOrigin, Verdict, Warnings, words};
+use crate::manifest::list_json;
 
 /// The phase of a rolling update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -42,25 +44,6 @@ pub struct ScaleDeployment {
     pub replicas: u32,
 }
 
-/// Reply to `POST /deployments/{id}/scale`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct ScaledDeployment {
-    /// The deployment after the change.
-    #[serde(flatten)]
-    pub deployment: Deployment,
-    /// Names each new volume that starts empty although it has backups.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
-}
-
-impl ScaledDeployment {
-    /// A reply with these warnings.
-    pub fn new(deployment: Deployment, warnings: Vec<String>) -> Self {
-        Self { deployment, warnings }
-    }
-}
-
 /// Request to start a stopped worker, or slots that wait for their data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -81,7 +64,7 @@ impl StartDeployment {
     }
 }
 
-/// A deployment: its specification and its state.
+/// A deployment: its specification, its state and its verdict.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Deployment {
     /// Id. Each changed version has a new one.
@@ -94,7 +77,7 @@ pub struct Deployment {
     pub status: DeploymentStatus,
     /// A short code for the reason of the status, such as `timeout`, `node_lost` or `oom_killed`.
     #[serde(default)]
-    pub reason: Option<String>,
+    pub reason: Option<Reason>,
     /// A description of the status, for people.
     #[serde(default)]
     pub message: Option<String>,
@@ -142,14 +125,16 @@ pub struct Deployment {
     #[serde(default)]
     pub environment: BTreeMap<String, EnvValue>,
     /// Mounts.
-    #[serde(default)]
-    pub volumes: Vec<Volume>,
+    #[serde(default, with = "list_json")]
+    #[schema(value_type = Vec<ManifestMount>)]
+    pub volumes: Vec<MountSpec>,
     /// Requests and limits.
     #[serde(default)]
     pub resources: Resources,
     /// Health checks.
-    #[serde(default)]
-    pub health_checks: Vec<HealthCheck>,
+    #[serde(default, with = "list_json::checks")]
+    #[schema(value_type = Vec<HealthCheck>)]
+    pub health_checks: Vec<CheckSpec>,
     /// Image pull settings and the user of the process. A password is never included.
     #[serde(default)]
     pub config: ImageConfig,
@@ -180,8 +165,9 @@ pub struct Deployment {
     #[schema(maximum = 100)]
     pub retries: u32,
     /// Deployments that have to complete or run first.
-    #[serde(default)]
-    pub depends_on: Vec<Dependency>,
+    #[serde(default, with = "list_json")]
+    #[schema(value_type = Vec<ManifestDependency>)]
+    pub depends_on: Vec<DependencySpec>,
     /// Reaction to the loss of a node.
     #[serde(default)]
     pub on_node_loss: Option<OnNodeLoss>,
@@ -218,62 +204,30 @@ pub struct Deployment {
     /// Revision of the last change.
     #[serde(default)]
     pub version: u64,
-}
-
-/// A deployment in a list.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct ListedDeployment {
-    /// The deployment.
-    #[serde(flatten)]
-    pub deployment: Deployment,
-    /// Absent below cluster version 6, and for a job that has ended before it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub verdict: Option<Verdict>,
-    /// Risks that the status does not show, such as a build with which a job in `depends_on` has not run.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
-}
-
-impl ListedDeployment {
-    /// Combines both parts.
-    pub const fn new(deployment: Deployment, verdict: Option<Verdict>) -> Self {
-        Self { deployment, verdict, warnings: Vec::new() }
-    }
-}
-
-/// A deployment with its complete specification.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct DeploymentDetails {
-    /// The deployment.
-    #[serde(flatten)]
-    pub deployment: Deployment,
-    /// The specification as one deployment of a manifest, without the registry password. Only here are the fields of cluster
-    /// version 5 and later. Control nodes of earlier releases omit it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<ManifestDeployment>)]
-    pub manifest: Option<serde_json::Map<String, serde_json::Value>>,
+    /// Whether the deployment has reached its goal, as the leader has decided it.
+    #[serde(default)]
+    pub verdict: Verdict,
     /// Name of the release that the deployment belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<String>,
-    /// The version that a rollback starts, unless an update runs or has failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub previous: Option<PreviousVersion>,
     /// The paths of the anonymous volumes that instances have reported, including those of the image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub anonymous_volumes: Vec<String>,
-    /// Absent below cluster version 6, and for a job that has ended before it.
+    /// The whole specification as one deployment of a manifest, without the registry password. Lists omit it, because it would
+    /// double their size.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub verdict: Option<Verdict>,
+    #[schema(value_type = Option<ManifestDeployment>)]
+    pub manifest: Option<serde_json::Map<String, serde_json::Value>>,
+    /// The version that a rollback starts, unless an update runs or has failed. Lists omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous: Option<PreviousVersion>,
     /// Risks that the status does not show, such as a build with which a job in `depends_on` has not run.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
+    #[serde(flatten)]
+    pub warnings: Warnings,
 }
 
 /// The version that ran before a deployment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct PreviousVersion {
     /// Its specification as one deployment of a manifest, without the registry password.
     #[schema(value_type = ManifestDeployment)]
@@ -283,24 +237,6 @@ pub struct PreviousVersion {
     pub image_digest: Option<String>,
 }
 
-/// Names the schema that `manifest::request_schemas` puts in its place.
-#[derive(ToSchema)]
-struct ManifestDeployment {}
-
-impl DeploymentDetails {
-    /// Combines both parts.
-    pub const fn new(deployment: Deployment, manifest: Option<serde_json::Map<String, serde_json::Value>>) -> Self {
-        Self {
-            deployment,
-            manifest,
-            release: None,
-            previous: None,
-            anonymous_volumes: Vec::new(),
-            verdict: None,
-            warnings: Vec::new(),
-        }
-    }
-}
 
 impl Deployment {
     /// True if this is the current version of its name. It is not deleted, not a failed update, and not being replaced.
@@ -324,12 +260,12 @@ impl Deployment {
 
     /// True for a worker that a user has stopped. Its last instances may still be ending.
     pub fn is_stopped(&self) -> bool {
-        self.kind == Kind::Worker && self.reason.as_deref() == Some("stopped")
+        self.kind == Kind::Worker && self.reason == Some(Reason::Stopped)
     }
 
     /// True for a job that waits for its concurrency group, or for an earlier run of its schedule.
     pub fn is_queued(&self) -> bool {
-        self.status == DeploymentStatus::Pending && self.reason.as_deref() == Some("queued")
+        self.status == DeploymentStatus::Pending && self.reason == Some(Reason::Queued)
     }
 
     /// Names of the nodes with live instances, sorted and without duplicates.

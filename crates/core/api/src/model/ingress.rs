@@ -34,46 +34,13 @@ pub struct IngressSettings {
     pub trusted_proxies: Vec<String>,
     /// Connections from trusted proxies start with a header of the PROXY protocol.
     pub proxy_protocol: bool,
-}
-
-/// The ingress of the cluster, with all settings.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = Ingress)]
-#[non_exhaustive]
-pub struct FullIngress {
-    /// The settings of all ingress nodes.
-    pub settings: FullIngressSettings,
-    /// The nodes with the ingress role, sorted by name.
-    pub nodes: Vec<IngressNode>,
-}
-
-impl FullIngress {
-    /// Combines settings and nodes.
-    pub const fn new(settings: FullIngressSettings, nodes: Vec<IngressNode>) -> Self {
-        Self { settings, nodes }
-    }
-}
-
-/// The ingress settings, including the rules for headers and ports.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct FullIngressSettings {
-    /// The settings for certificates and load balancers.
-    #[serde(flatten)]
-    pub base: IngressSettings,
     /// Headers that trusted proxies set in addition to `X-Forwarded-For`, `-Proto` and `-Port`.
     #[serde(default)]
     pub trusted_headers: Vec<String>,
-    /// The ports that new TCP routes may use, such as `25,5000-5999` or `none`. Null while the cluster checks no ports.
+    /// The ports that new TCP routes may use, such as `25,5000-5999` or `none`.
     pub tcp_ports: Option<String>,
     /// The ports of TCP routes that an ingress node may take after another program has used them.
     pub takeover_ports: Option<String>,
-}
-
-impl From<IngressSettings> for FullIngressSettings {
-    fn from(base: IngressSettings) -> Self {
-        Self { base, trusted_headers: Vec::new(), tcp_ports: None, takeover_ports: None }
-    }
 }
 
 /// The current state of a node with the ingress role.
@@ -96,35 +63,10 @@ pub struct IngressNode {
     pub problems: Vec<String>,
 }
 
-/// The part of [`IngressChanges`] for certificates and load balancers.
+/// Body of `PUT /ingress`. Absent fields keep their values. An empty text or list restores the default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ConfigureIngress {
-    /// Directory URL of the ACME service. The default is Let's Encrypt.
-    pub acme_directory: Option<String>,
-    /// Contact address of the ACME account.
-    pub acme_email: Option<String>,
-    /// Additional root certificates for the connection to the ACME service, as PEM.
-    pub acme_ca: Option<String>,
-    /// Key id for external account binding.
-    pub acme_eab_key_id: Option<String>,
-    /// The secret with the base64url key for external account binding, as `NAMESPACE/NAME`.
-    pub acme_eab_secret: Option<String>,
-    /// Before an order, test that the name leads to an ingress node.
-    pub dns_check: Option<bool>,
-    /// Addresses or networks of the load balancers that may name the address of a client.
-    pub trusted_proxies: Option<Vec<String>>,
-    /// Connections from trusted proxies start with a header of the PROXY protocol.
-    pub proxy_protocol: Option<bool>,
-}
-
-/// Body of `PUT /ingress`. Absent fields keep their values. An empty text or list restores the default.
-// The fields of `ConfigureIngress` are repeated, because a schema that rejects unknown fields cannot be extended.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-#[schema(as = ConfigureIngress)]
-#[non_exhaustive]
-pub struct IngressChanges {
     /// Directory URL of the ACME service. The default is Let's Encrypt.
     pub acme_directory: Option<String>,
     /// Contact address of the ACME account.
@@ -193,15 +135,6 @@ pub struct ListedRoute {
     pub ready: u32,
     /// The reason why the route does not work, with the next step.
     pub problem: Option<String>,
-}
-
-/// A route with its deployment and its rules.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct FullListedRoute {
-    /// The route and its deployment.
-    #[serde(flatten)]
-    pub base: ListedRoute,
     /// The rules that the manifest sets, such as `allow` and `basic_auth`.
     #[serde(default)]
     pub rules: Vec<String>,
@@ -210,8 +143,3 @@ pub struct FullListedRoute {
     pub instance_tls: bool,
 }
 
-impl From<ListedRoute> for FullListedRoute {
-    fn from(base: ListedRoute) -> Self {
-        Self { base, rules: Vec::new(), instance_tls: false }
-    }
-}

@@ -30,8 +30,8 @@ mod plan;
 mod problems;
 mod rebalance;
 mod release;
-mod route_spec;
 mod schedule;
+mod schema_names;
 mod session;
 mod stream;
 mod traffic;
@@ -39,6 +39,7 @@ mod transfer;
 mod trust;
 mod verdict;
 mod volume;
+mod warning;
 mod webhook;
 
 pub use access::{ChangePassword, ChangeUser, CreateToken, CreateUser, LoginReply, LoginRequest, Role, Token, User};
@@ -54,7 +55,7 @@ pub use cluster::{
     MemberRole, Node, NodeCounts, NodeGpus, NodePatch, TransferLeader,
 };
 pub use deployment::{
-    Deployment, DeploymentDetails, ListedDeployment, Network, PreviousVersion, RolloutPhase, ScaleDeployment, ScaledDeployment,
+    Deployment, Network, PreviousVersion, RolloutPhase, ScaleDeployment,
     StartDeployment,
 };
 pub use disk::{NodeDisk, PruneImages, PrunedImage, PrunedImages};
@@ -65,7 +66,7 @@ pub use history::{FoundRequests, LoggedRequest, MissingNode, UsageHistory, Usage
 pub use image::{BlobUpload, CommitImage, FindMissingBlobs, Image, ImageCommit, NodePlatform};
 pub use index::{IndexCounts, JobIndex};
 pub use ingress::{
-    ConfigureIngress, FullIngress, FullIngressSettings, FullListedRoute, Ingress, IngressChanges, IngressNode, IngressSettings,
+    ConfigureIngress, Ingress, IngressNode, IngressSettings,
     ListedRoute, SetIngressRole,
 };
 pub use instance::{FailingCheck, Instance};
@@ -76,8 +77,8 @@ pub use network::{
     ConfigureNetwork, MissingAddresses, NetworkNamespace, NetworkNode, NetworkStatus, PathCheck, SetNamespaceNetwork, TunnelPeer,
     Tunnels,
 };
-pub use node_details::{NodeData, NodeDetails, NodeProblem, OverviewEvent};
-pub use objects::{Config, Contents, CreateConfig, CreateSecret, KeyRotation, PutConfig, PutSecret, Secret};
+pub use node_details::{NodeData, NodeDetails, NodeProblem};
+pub use objects::{Config, Contents, KeyRotation, PutConfig, PutSecret, Secret};
 pub use one_off::{OneOffJob, RunFrom};
 pub use options::DeploymentOptions;
 pub use overview::{OverviewRow, OverviewUpdate};
@@ -87,10 +88,9 @@ pub use plan::{
 pub use problems::{OpenProblem, PriorRelease, PutSilence, Silence, Subject, TimelineEvent};
 pub use rebalance::{Move, MoveState, Rebalance, RebalanceRequest};
 pub use release::{
-    AbortRelease, AppliedRelease, AppliedSecret, ApplyDetails, PlanDetails, PromoteRelease, Release, ReleaseChange,
+    AbortRelease, AppliedRelease, AppliedSecret, PromoteRelease, Release, ReleaseChange,
     ReleaseDetails, ReleaseDiff, ReleaseEffect, ReleaseMember, ReleaseObject, ReleaseReply, RollbackRelease,
 };
-pub use route_spec::RouteSpec;
 pub use schedule::{RunOrigin, Schedule, ScheduleRun, StartRun};
 pub use session::{CreateSession, Session, SessionPeer};
 pub use stream::{DeploymentEvent, EventLevel, LogGap, LogGaps, LogItem, LogLine, LogStream};
@@ -102,8 +102,9 @@ pub use trust::{
 };
 pub use verdict::{Cause, Phase, Verdict};
 pub use volume::{CreateVolume, Volume};
+pub use warning::{Warning, WarningKind, Warnings};
 pub use webhook::{
-    CreateWebhook, Delivery, DeliveryState, HookObject, HookPayload, Redelivered, Webhook, WebhookDetails, WebhookRequest,
+    CreateWebhook, Delivery, DeliveryState, HookObject, HookPayload, Redelivered, Webhook,
 };
 
 use serde::{Deserialize, Serialize};
@@ -111,7 +112,6 @@ use utoipa::ToSchema;
 
 /// The list of all types that implement [`crate::resource::Resource`], in the order of `ring --help`. The server and the command
 /// line pass a macro that generates code for each of them, so a kind that one of them lacks does not compile.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! with_resources {
     ($generate:ident) => {
@@ -187,6 +187,4 @@ macro_rules! words {
         }
     };
 }
-#[allow(deprecated)]
-pub use crate::released::{Changed, Done, UpdateUser};
 use words;

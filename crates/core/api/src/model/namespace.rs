@@ -29,7 +29,7 @@ pub struct Namespace {
     /// Security level of the namespace. Null: the default of the control nodes.
     #[serde(default)]
     pub security: Option<SecurityLevel>,
-    /// Effective security level. Null if a control node of an earlier release answers.
+    /// Effective security level.
     #[serde(default)]
     pub effective_security: Option<SecurityLevel>,
     /// Revision of the last change.
@@ -89,7 +89,7 @@ pub struct Prune {
 pub struct PruneReply {
     /// Ids of the deleted deployments. With `dry_run=true`, of those that would be deleted.
     pub deleted: Vec<DeploymentId>,
-    /// Names of these deployments, in the same order. Empty if a control node of an earlier release answers.
+    /// Names of these deployments, in the same order.
     #[serde(default)]
     pub names: Vec<String>,
     /// Log index of the change.

@@ -1,12 +1,10 @@
 //! The problems of a node, and the data and roles of its host.
 
-use std::collections::BTreeMap;
-
 use ring_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Node, OverviewUpdate};
+use super::Node;
 
 /// A node with its problems.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -55,6 +53,8 @@ pub struct NodeProblem {
 impl NodeProblem {
     /// The kind of a runtime that does not answer.
     pub const RUNTIME_DOWN: &'static str = "runtime_down";
+    /// The kind of a node whose program has another data format than the cluster.
+    pub const OTHER_FORMAT: &'static str = "other_format";
 
     /// Creates a problem without a runtime and a start time.
     pub fn new(kind: &str, summary: impl Into<String>, message: impl Into<String>, next_step: impl Into<String>) -> Self {
@@ -78,23 +78,3 @@ pub struct NodeData {
     pub slot: Option<u32>,
 }
 
-/// The data of an event `update` of `GET /overview`, with the problems of the nodes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct OverviewEvent {
-    /// The deployments and nodes.
-    #[serde(flatten)]
-    pub update: OverviewUpdate,
-    /// The problems by node name. Each event with `nodes` has all of them.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub node_problems: BTreeMap<String, Vec<NodeProblem>>,
-    /// The verdicts of the deployments in this event, by id. Empty below cluster version 6.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub verdicts: BTreeMap<String, super::Verdict>,
-}
-
-impl From<OverviewUpdate> for OverviewEvent {
-    fn from(update: OverviewUpdate) -> Self {
-        Self { update, node_problems: BTreeMap::new(), verdicts: BTreeMap::new() }
-    }
-}

@@ -48,24 +48,6 @@ pub struct KeyRotation {
     pub unreadable: Vec<String>,
 }
 
-/// Body of `POST /secrets`.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct CreateSecret {
-    /// Namespace. It is created if it does not exist.
-    pub namespace: String,
-    /// Name.
-    pub name: String,
-    /// Value.
-    pub value: String,
-}
-
-impl std::fmt::Debug for CreateSecret {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("CreateSecret").field("namespace", &self.namespace).field("name", &self.name).finish_non_exhaustive()
-    }
-}
-
 /// Body of `POST /secrets` for text or binary values.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -84,7 +66,7 @@ pub struct PutSecret {
 }
 
 impl PutSecret {
-    /// A secret with this value. Text is sent as `value`, because earlier releases support only that.
+    /// A secret with this value. Text is sent as `value`, and other bytes as `value_base64`.
     pub fn new(namespace: impl Into<String>, name: impl Into<String>, value: Vec<u8>) -> Self {
         let (value, value_base64) = match String::from_utf8(value) {
             Ok(text) => (Some(text), None),
@@ -139,21 +121,6 @@ pub struct Config {
     /// Revision of the last change.
     #[serde(default)]
     pub version: u64,
-}
-
-/// Body of `POST /configs` and `PUT /configs/{id}`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct CreateConfig {
-    /// Namespace. It is created if it does not exist.
-    pub namespace: String,
-    /// Name.
-    pub name: String,
-    /// Keys with their contents.
-    pub data: BTreeMap<String, String>,
-    /// Labels.
-    #[serde(default)]
-    pub labels: BTreeMap<String, String>,
 }
 
 /// Body of `POST /configs` and `PUT /configs/{id}` for text or binary contents.

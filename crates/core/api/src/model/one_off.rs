@@ -48,8 +48,8 @@ pub struct OneOffJob {
     #[serde(default)]
     pub release: Option<u64>,
     /// The data that the job lacks.
-    #[serde(default)]
-    pub warnings: Vec<String>,
+    #[serde(flatten)]
+    pub warnings: super::Warnings,
     /// Index of the log entry.
     pub revision: u64,
 }

@@ -2,18 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use ring_types::ingress::RouteDefinition;
 use ring_types::{Concurrency, Device, Memory, Schedule, Ulimit};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::RouteSpec;
+use super::schema_names::ManifestRoute;
+use crate::manifest::list_json;
 
 /// Optional fields of a deployment, in the form of a manifest. Fields without a value are absent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DeploymentOptions {
     /// The routes of the manifest, without those from labels.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub routes: Vec<RouteSpec>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty", with = "list_json")]
+    #[schema(value_type = Vec<ManifestRoute>)]
+    pub routes: Vec<RouteDefinition>,
     /// The times at which the job creates a run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<Schedule>,

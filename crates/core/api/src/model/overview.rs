@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use ring_types::{DeploymentId, DeploymentStatus, Kind, RuntimeKind, Timestamp};
+use ring_types::{DeploymentId, DeploymentStatus, Kind, Reason, RuntimeKind, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Node;
+use super::{Node, NodeProblem, Verdict};
 
 /// The data of an event `update` of `GET /overview`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -22,6 +22,12 @@ pub struct OverviewUpdate {
     /// All nodes by name. Absent if none has changed, or without the permission `nodes:read`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes: Option<Vec<Node>>,
+    /// The problems by node name. Each event with `nodes` has all of them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub node_problems: BTreeMap<String, Vec<NodeProblem>>,
+    /// The verdicts of the deployments in this event, by id.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub verdicts: BTreeMap<String, Verdict>,
 }
 
 /// The summary of one version of a deployment.
@@ -43,7 +49,7 @@ pub struct OverviewRow {
     pub status: DeploymentStatus,
     /// A short code for the reason of the status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason: Option<String>,
+    pub reason: Option<Reason>,
     /// A description of the status, for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,

@@ -4,7 +4,7 @@ use ring_types::{DeploymentId, Kind};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{ApplyOutcome, ApplyReply, words};
+use super::{AppliedRelease, ApplyOutcome, ApplyReply, words};
 
 /// Placeholder for secret values.
 pub const NOT_SHOWN: &str = "(not shown)";
@@ -28,7 +28,7 @@ pub enum Manner {
     Create,
     /// The deployment changes in place, for example its number of instances.
     Scale,
-    /// A rolling update replaces one instance at a time, unless a warning names another pace.
+    /// A rolling update replaces one instance at a time, unless `pace` says otherwise.
     Rolling,
     /// The old instances stop before the new ones start.
     Replace,
@@ -90,6 +90,9 @@ pub struct PlannedDeployment {
     /// Method of the change. Null if nothing would change.
     #[serde(default)]
     pub how: Option<Manner>,
+    /// How many instances a rolling update replaces at a time, for people. Absent for the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pace: Option<String>,
     /// Id of the current deployment with this name.
     #[serde(default)]
     pub current_id: Option<DeploymentId>,
@@ -103,20 +106,8 @@ pub struct PlannedDeployment {
     #[serde(default)]
     pub waits_for: Option<String>,
     /// Warnings about the deployment.
-    #[serde(default)]
-    pub warnings: Vec<String>,
-}
-
-#[doc(hidden)]
-impl PlannedDeployment {
-    /// The start of the warning with the pace of a rolling update. Released clients describe each rolling update as one instance
-    /// at a time, so only a warning reaches their users.
-    pub const PACE: &str = "the update replaces ";
-
-    /// The pace of a rolling update, unless it is the default.
-    pub fn pace(&self) -> Option<&str> {
-        self.warnings.iter().find_map(|warning| warning.strip_prefix(Self::PACE))
-    }
+    #[serde(flatten)]
+    pub warnings: super::Warnings,
 }
 
 /// Reply to `POST /deployments?dry_run=true`. The order is that of the manifest. Nothing was changed.
@@ -132,6 +123,15 @@ pub struct PlanReply {
     pub deployments: Vec<PlannedDeployment>,
     /// Revision of the state on which the plan is based.
     pub revision: u64,
+    /// Absent if the manifest has no `release`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<AppliedRelease>,
+    /// The request had `rerun`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reruns: bool,
+    /// Always true: one request makes all changes, including `secret_values` and `repeat`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub complete_apply: bool,
 }
 
 impl PlanReply {

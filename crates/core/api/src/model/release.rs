@@ -1,4 +1,4 @@
-//! Releases: the history of a manifest with the field `release`. They require cluster version 5.
+//! Releases: the history of a manifest with the field `release`.
 //!
 //! All types can gain fields, so programs start with `default()` or `new` and set the fields that they need.
 
@@ -6,7 +6,7 @@ use ring_types::{DeploymentId, Kind, OnReleaseFailure, ReleaseStatus, Timestamp}
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Applied, ApplyReply, FieldChange, PlanReply, words};
+use super::{Applied, FieldChange, words};
 
 /// One entry in the history of a release name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -37,7 +37,7 @@ pub struct Release {
     /// Until this time, the failure of a changed worker still turns the success into a failure, and causes the rollback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub watched_until: Option<Timestamp>,
-    /// The name of the member that has caused the failure. Absent below cluster version 6.
+    /// The name of the member that has caused the failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_member: Option<String>,
     /// The names of the files of the manifest, if the client has sent them.
@@ -144,8 +144,8 @@ pub struct ReleaseChange {
     #[serde(default)]
     pub fields: Vec<FieldChange>,
     /// Consequences that the fields do not show.
-    #[serde(default)]
-    pub warnings: Vec<String>,
+    #[serde(flatten)]
+    pub warnings: super::Warnings,
 }
 
 /// Reply to `GET /releases/{namespace}/{name}/diff`. Without parameters, it compares the two newest releases.
@@ -236,24 +236,6 @@ pub struct AppliedRelease {
     pub left: Vec<ReleaseChange>,
 }
 
-/// Reply to `POST /deployments`, with the fields of cluster version 5.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct ApplyDetails {
-    /// The result for each deployment.
-    #[serde(flatten)]
-    pub reply: ApplyReply,
-    /// Absent if the manifest has no `release`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub release: Option<AppliedRelease>,
-    /// The new ids of the unchanged jobs that run again. Absent without `rerun`, and below cluster version 6.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reruns: Option<Vec<DeploymentId>>,
-    /// The result for each entry of `secret_values`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub secrets: Vec<AppliedSecret>,
-}
-
 /// The effect of an apply on one secret.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
@@ -265,38 +247,7 @@ pub struct AppliedSecret {
     /// The secret is new, or its current value is another one.
     pub changed: bool,
     /// Effects that the caller may not expect.
-    #[serde(default)]
-    pub warnings: Vec<String>,
-}
-
-impl ApplyDetails {
-    /// Combines both parts.
-    pub const fn new(reply: ApplyReply, release: Option<AppliedRelease>) -> Self {
-        Self { reply, release, reruns: None, secrets: Vec::new() }
-    }
-}
-
-/// Reply to `POST /deployments?dry_run=true`, with the fields of cluster version 5.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct PlanDetails {
-    /// The plan for each object.
     #[serde(flatten)]
-    pub plan: PlanReply,
-    /// Absent if the manifest has no `release`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub release: Option<AppliedRelease>,
-    /// The request had `rerun`, and the cluster supports it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub reruns: bool,
-    /// The cluster accepts `secret_values` and `repeat`, so one request makes all changes.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub complete_apply: bool,
+    pub warnings: super::Warnings,
 }
 
-impl PlanDetails {
-    /// Combines both parts.
-    pub const fn new(plan: PlanReply, release: Option<AppliedRelease>) -> Self {
-        Self { plan, release, reruns: false, complete_apply: false }
-    }
-}

@@ -45,7 +45,7 @@ pub struct ScheduleRun {
     /// Status.
     pub status: DeploymentStatus,
     /// A short code for the reason of the status.
-    pub reason: Option<String>,
+    pub reason: Option<ring_types::Reason>,
     /// Exit status.
     pub exit_status: Option<ExitStatus>,
 }

@@ -63,16 +63,9 @@ pub struct LogGap {
     pub node: String,
     /// Why the output is missing.
     pub reason: String,
-}
-
-impl LogGap {
-    /// Beginning of the reason for output that no longer exists.
-    pub const DELETED: &str = "the output was deleted on the node";
-
-    /// True if the output no longer exists, so that a later request cannot return it.
-    pub fn is_deleted(&self) -> bool {
-        self.reason.starts_with(Self::DELETED)
-    }
+    /// The output no longer exists, so a later request cannot return it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub deleted: bool,
 }
 
 /// The instances whose output is missing from a reply. The header `Ring-Logs-Incomplete` contains them as JSON.
@@ -117,16 +110,18 @@ struct Fields {
     index: Option<u32>,
     #[serde(default)]
     reason: Option<String>,
+    #[serde(default)]
+    deleted: bool,
 }
 
 impl TryFrom<Fields> for LogItem {
     type Error = &'static str;
 
     fn try_from(fields: Fields) -> Result<Self, Self::Error> {
-        let Fields { instance, node, timestamp, stream, line, bytes, partial, gap, index, reason } = fields;
+        let Fields { instance, node, timestamp, stream, line, bytes, partial, gap, index, reason, deleted } = fields;
         match (line, reason) {
             (Some(line), _) => Ok(Self::Line(LogLine { instance, node, timestamp, stream, line, bytes, partial, gap, index })),
-            (None, Some(reason)) => Ok(Self::Gap(LogGap { instance, node, reason })),
+            (None, Some(reason)) => Ok(Self::Gap(LogGap { instance, node, reason, deleted })),
             (None, None) => Err("the item has neither a line nor a reason"),
         }
     }
@@ -178,7 +173,7 @@ mod tests {
     const INSTANCE: &str = "00000000-0000-0000-0000-000000000001";
 
     #[test]
-    fn a_line_of_an_older_release_is_a_whole_line() {
+    fn a_line_without_marks_is_a_whole_line() {
         let text = format!(r#"{{"instance":"{INSTANCE}","line":"a"}}"#);
         let Ok(LogItem::Line(line)) = serde_json::from_str(&text) else { panic!("expected a line") };
         assert_eq!((line.line.as_str(), line.bytes, line.partial, line.gap), ("a", None, false, false));

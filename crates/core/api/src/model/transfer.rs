@@ -38,8 +38,8 @@ pub struct Transfer {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub kept_is_lost: bool,
     /// Doubts about the backup. Only the reply to the start of a restore has them.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
+    #[serde(flatten)]
+    pub warnings: super::Warnings,
     /// Time of the request.
     pub created_at: Timestamp,
     /// The instances that mount the volumes were told to stop at this time.

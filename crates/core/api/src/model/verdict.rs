@@ -5,8 +5,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// The result of a deployment so far. The `message` of the deployment has the details.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Verdict {
     /// How far the deployment is from its goal.
     pub phase: Phase,
@@ -29,9 +28,8 @@ impl Verdict {
 }
 
 /// How far a deployment is from its goal.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Phase {
     /// ring continues when a user has removed the cause.
     NeedsUser,
@@ -39,15 +37,14 @@ pub enum Phase {
     Done,
     /// The request has failed.
     Failed,
-    /// ring works on it. A phase of a later release is read as this one.
-    #[serde(other)]
+    /// ring works on it.
+    #[default]
     Progressing,
 }
 
 /// The reason for a phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Cause {
     /// Instances are being prepared or started.
     Starting,
@@ -109,7 +106,4 @@ pub enum Cause {
     UploadConflict,
     /// A node downloads the image. The message has the progress.
     Pulling,
-    /// A cause of a later release.
-    #[serde(other)]
-    Other,
 }

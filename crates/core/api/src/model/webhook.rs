@@ -45,35 +45,6 @@ pub struct Webhook {
     /// Revision of the last change.
     #[serde(default)]
     pub version: u64,
-}
-
-/// Body of `POST /webhooks`.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct CreateWebhook {
-    /// Address that receives the events, `http` or `https`.
-    pub url: String,
-    /// Selected events. The default is all events.
-    #[serde(default)]
-    pub events: Vec<String>,
-    /// Secret that signs the deliveries. Without it, ring generates a secret and returns it once.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub secret: Option<String>,
-}
-
-impl std::fmt::Debug for CreateWebhook {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("CreateWebhook").field("url", &self.url).field("events", &self.events).finish_non_exhaustive()
-    }
-}
-
-/// A webhook with its format.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct WebhookDetails {
-    /// The webhook. For other formats than `json`, `url` is only the origin of the address.
-    #[serde(flatten)]
-    pub webhook: Webhook,
     /// `slack`, `discord`, `ntfy` or `heartbeat`. Absent for `json`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<String>,
@@ -82,17 +53,10 @@ pub struct WebhookDetails {
     pub namespaces: Vec<String>,
 }
 
-impl From<Webhook> for WebhookDetails {
-    fn from(webhook: Webhook) -> Self {
-        Self { webhook, format: None, namespaces: Vec::new() }
-    }
-}
-
 /// Body of `POST /webhooks`, with the fields that [`CreateWebhook`] lacks.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
-pub struct WebhookRequest {
+pub struct CreateWebhook {
     /// Address that receives the events, `http` or `https`.
     pub url: String,
     /// Selected events. The default is all events for `json`, and `problem.*` for a chat.
@@ -109,9 +73,9 @@ pub struct WebhookRequest {
     pub namespaces: Vec<String>,
 }
 
-impl std::fmt::Debug for WebhookRequest {
+impl std::fmt::Debug for CreateWebhook {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("WebhookRequest").field("format", &self.format).field("events", &self.events).finish_non_exhaustive()
+        f.debug_struct("CreateWebhook").field("format", &self.format).field("events", &self.events).finish_non_exhaustive()
     }
 }
 

@@ -8,8 +8,6 @@ mod fingerprint;
 mod system;
 mod verifier;
 
-#[allow(deprecated)]
-pub use crate::released::{Shown, of_nobody_known};
 pub use failure::{TlsFailure, failure, is_untrusted_chain};
 pub use fingerprint::{Fingerprint, FingerprintError};
 pub use system::{NoAuthority, System, authorities};

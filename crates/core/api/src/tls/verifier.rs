@@ -113,7 +113,6 @@ impl<J: CertificatePolicy> ServerCertVerifier for Verifier<J> {
 }
 
 /// The TLS settings of a client that trusts the servers that `policy` accepts.
-#[doc(hidden)]
 pub fn client_config<P: CertificatePolicy + 'static>(policy: impl FnOnce(&Arc<CryptoProvider>) -> P) -> ClientConfig {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let verifier = Arc::new(Verifier::new(policy(&provider), &provider));

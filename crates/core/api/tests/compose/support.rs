@@ -5,7 +5,7 @@ use std::path::Path;
 
 use ring_api::manifest::client_fields::{ClientFields, take_client_fields, take_env_files, take_variables};
 use ring_api::manifest::compose::{Loaded, Options, Project, load};
-use ring_api::manifest::{ManifestError, Node, ParsedManifest, Variables, interpolate, take_in_files_as_bytes};
+use ring_api::manifest::{ManifestError, Node, Manifest, Variables, interpolate, take_in_files_as_bytes};
 use ring_types::Specification;
 
 pub(super) const HOME: &str = "/home/me";
@@ -13,7 +13,7 @@ pub(super) const HOME: &str = "/home/me";
 pub(super) struct Applied {
     /// Its errors include the violations of the manifest.
     pub(super) loaded: Loaded,
-    pub(super) manifest: ParsedManifest,
+    pub(super) manifest: Manifest,
     pub(super) client: ClientFields,
 }
 
@@ -50,10 +50,10 @@ pub(super) fn apply(project: &Project<'_>, options: &Options) -> Result<Applied,
     let (client, more) = take_client_fields(&mut tree, &loaded.namespace);
     let files = take_in_files_as_bytes(&mut tree, |path, _| (project.read)(path).map_err(|error| error.to_string()));
     violations.extend(more.into_iter().chain(files.err().unwrap_or_default()));
-    let manifest = match ParsedManifest::from_tree(&tree) {
+    let manifest = match Manifest::from_tree(&tree) {
         Err(ManifestError::Invalid(more)) => {
             violations.extend(more);
-            ParsedManifest::default()
+            Manifest::default()
         }
         other => other?,
     };

@@ -1,6 +1,6 @@
 //! Tests that the JSON schema has the types and the ranges that the parser enforces.
 
-use ring_api::manifest::{ManifestError, Node, ParsedManifest, schema};
+use ring_api::manifest::{ManifestError, Node, Manifest, schema};
 use serde_json::Value;
 
 use crate::validator::Schema;
@@ -80,7 +80,7 @@ fn manifest(fields: &str) -> String {
 }
 
 fn is_valid(fields: &str) -> bool {
-    ParsedManifest::from_tree(&Node::from_yaml(&manifest(fields)).unwrap()).is_ok()
+    Manifest::from_tree(&Node::from_yaml(&manifest(fields)).unwrap()).is_ok()
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn the_parser_accepts_exactly_the_range_of_each_number() {
 fn a_zero_in_a_health_check_is_reported_at_its_field() {
     for (field, zero) in [("interval", "0s"), ("timeout", "0s"), ("threshold", "0")] {
         let text = manifest(&format!("health_checks: [{{type: tcp, port: 1, {field}: {zero}}}]"));
-        let Err(ManifestError::Invalid(found)) = ParsedManifest::from_tree(&Node::from_yaml(&text).unwrap()) else {
+        let Err(ManifestError::Invalid(found)) = Manifest::from_tree(&Node::from_yaml(&text).unwrap()) else {
             panic!("{text}")
         };
         let found: Vec<_> = found.iter().map(|one| format!("{} {}", one.property_path, one.code)).collect();
@@ -120,14 +120,14 @@ fn each_rule_of_an_update_has_its_code() {
         ("update: {order: stop_first, canary: {}}", "update.canary.ambiguous"),
     ] {
         let tree = Node::from_yaml(&manifest(written)).unwrap();
-        let Err(ManifestError::Invalid(found)) = ParsedManifest::from_tree(&tree) else { panic!("{written}") };
+        let Err(ManifestError::Invalid(found)) = Manifest::from_tree(&tree) else { panic!("{written}") };
         assert_eq!(found.into_iter().map(|one| one.code).collect::<Vec<_>>(), [format!("deployment.{code}")]);
     }
 }
 
 #[test]
 fn a_release_has_deployments_and_one_namespace() {
-    let read = |text: &str| ParsedManifest::from_tree(&Node::from_yaml(text).unwrap());
+    let read = |text: &str| Manifest::from_tree(&Node::from_yaml(text).unwrap());
     for (written, on_failure) in [("shop", "keep"), ("{name: shop, on_failure: rollback}", "rollback")] {
         let text = format!("release: {written}\ndeployments: {{w: {{image: i}}}}");
         let release = read(&text).unwrap().release.unwrap();

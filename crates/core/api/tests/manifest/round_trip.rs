@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
-use ring_api::manifest::{Node, ParsedManifest, required_features, to_manifest};
+use ring_api::manifest::{Node, Manifest, required_features, to_manifest};
 use ring_api::model::DeploymentOptions;
 use ring_types::{EnvValue, Feature, Specification};
 use serde_json::{Value, json};
@@ -12,7 +12,7 @@ use super::{deployment, rows};
 use crate::validator::Schema;
 
 fn read(deployment: &Value) -> Option<Specification> {
-    Some(ParsedManifest::from_json(deployment.to_string().as_bytes()).ok()?.deployments.remove(0).spec)
+    Some(Manifest::from_json(deployment.to_string().as_bytes()).ok()?.deployments.remove(0).spec)
 }
 
 /// Lists are joined and maps are merged, so that the fields of one map also occur together.

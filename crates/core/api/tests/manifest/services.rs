@@ -1,6 +1,6 @@
 //! Tests of the fields that give a deployment the behaviour of a Compose service.
 
-use ring_api::manifest::{ManifestError, Node, ParsedManifest};
+use ring_api::manifest::{ManifestError, Node, Manifest};
 use ring_types::{HostPaths, Prerequisite, Probe, RestartOn, SecurityLevel, Span, UploadChanges, security_violations};
 
 use super::{Row, deployment};
@@ -72,7 +72,7 @@ fn each_mistake_has_one_error_at_its_field() {
         (&UPLOAD.replace("source: u,", ""), "volumes.upload.mismatch"),
     ] {
         let tree = Node::from_yaml(&format!("{{name: w, image: i, {written}}}")).unwrap();
-        let Err(ManifestError::Invalid(found)) = ParsedManifest::from_tree(&tree) else { panic!("{written}") };
+        let Err(ManifestError::Invalid(found)) = Manifest::from_tree(&tree) else { panic!("{written}") };
         assert_eq!(found.into_iter().map(|one| one.code).collect::<Vec<_>>(), [format!("deployment.{code}")], "{written}");
     }
 }
@@ -83,7 +83,7 @@ fn a_mode_stays_octal_in_the_request() {
         let text = format!("{{name: w, image: i, volumes: [{{type: secret, source: s, destination: /f, mode: {mode}}}]}}");
         let request = Node::from_yaml(&text).unwrap().to_json().to_string();
         assert_eq!(
-            ParsedManifest::from_json(request.as_bytes()).unwrap().deployments[0].spec.volumes[0].mode,
+            Manifest::from_json(request.as_bytes()).unwrap().deployments[0].spec.volumes[0].mode,
             Some(0o644),
             "{mode}"
         );

@@ -1,6 +1,6 @@
 //! Tests of the rules for `per_replica` and `backup`.
 
-use ring_api::manifest::{ManifestError, Node, ParsedDeployment, ParsedManifest};
+use ring_api::manifest::{ManifestError, Node, DeploymentEntry, Manifest};
 use ring_types::{BackupPolicy, Violation};
 
 pub(super) const PAUSE: &str = "volumes: [{type: volume, source: p, destination: /p, backup: {target: s3, schedule: '@daily', \
@@ -8,12 +8,12 @@ pub(super) const PAUSE: &str = "volumes: [{type: volume, source: p, destination:
 pub(super) const DUMP: &str =
     "volumes: [{type: volume, source: q, destination: /q, backup: {target: s3, mode: dump, command: pg_dump 'a b'}}]";
 
-pub(super) fn policy(entry: &ParsedDeployment) -> &BackupPolicy {
+pub(super) fn policy(entry: &DeploymentEntry) -> &BackupPolicy {
     entry.spec.volumes[0].backup.as_ref().unwrap()
 }
 
 fn only_violation(text: &str) -> Violation {
-    let Err(ManifestError::Invalid(mut found)) = ParsedManifest::from_tree(&Node::from_yaml(text).unwrap()) else {
+    let Err(ManifestError::Invalid(mut found)) = Manifest::from_tree(&Node::from_yaml(text).unwrap()) else {
         panic!("{text}")
     };
     assert_eq!(found.len(), 1, "{text}: {found:?}");

@@ -1,4 +1,4 @@
-//! Validation rules for new requests only. Stored specifications are not checked again.
+//! The rules for images, limits and optional features of a specification.
 
 mod container;
 mod job;
@@ -142,7 +142,7 @@ fn memory(spec: &Specification, found: &mut Vec<Violation>) {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Cpu, EnvValue, Kind, Name, Port, Protocol, check, validate};
+    use crate::{Cpu, EnvValue, Kind, Name, Port, Protocol, check};
 
     use super::*;
 
@@ -176,24 +176,11 @@ mod tests {
         };
         let fine = with(&["10.0.0.1", "127.0.0.1", "::1"]);
         assert_eq!(check(&fine), []);
-        assert_eq!(validate(&fine).len(), 2, "released members reject it during a rollback");
         let twice = "ports[1].published: port 80/tcp is published twice: remove one, or set different addresses in host_ip";
         assert_eq!(messages(&with(&["10.0.0.1", "10.0.0.1"])), [twice]);
         assert_eq!(messages(&with(&["0.0.0.0", "0.0.0.0"])), [twice]);
         let all = "ports[1].published: port 80/tcp is published on all addresses and on 127.0.0.1: remove one of them";
         assert_eq!(messages(&with(&["0.0.0.0", "127.0.0.1"])), [all]);
-    }
-
-    /// Released members reject such a name during a rollback. This release has to do the same.
-    #[test]
-    fn the_rules_the_state_decides_from_do_not_change() {
-        let mut spec = spec();
-        spec.environment.insert("discovery.type".into(), EnvValue::Plain("x".into()));
-        assert_eq!(validate(&spec).len(), 1);
-        let mut spec = self::spec();
-        spec.resources.limits.memory = Some(Memory(256));
-        spec.image = "https://r.example/web".into();
-        assert_eq!(validate(&spec), []);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ring_api::manifest::ParsedManifest;
+use ring_api::manifest::Manifest;
 use ring_api::model::{Applied, ApplyOutcome};
 use ring_types::{DeploymentId, Kind, PullPolicy, RuntimeKind};
 
@@ -10,7 +10,7 @@ use crate::text::first_names;
 
 /// One message for all these deployments. It omits those that still get an image: the `unstarted` ones, and jobs with `rerun`.
 pub(super) fn note(
-    manifest: &ParsedManifest,
+    manifest: &Manifest,
     applied: &[Applied],
     unstarted: &BTreeSet<DeploymentId>,
     rerun: bool,

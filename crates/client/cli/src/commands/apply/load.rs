@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use ring_api::manifest::client_fields::{convert_relative_mounts, take_client_fields, take_env_files, take_variables};
 use ring_api::manifest::{
-    Defaults, Interpolated, ManifestError, Node, ParsedManifest, Variables, expand, interpolate, set_defaults,
+    Defaults, Interpolated, ManifestError, Node, Manifest, Variables, expand, interpolate, set_defaults,
     take_in_files_as_bytes,
 };
 use ring_types::{Name, Rule, Violation};
@@ -193,7 +193,7 @@ fn from_tree(mut tree: Node, source: Source<'_>, mut found: Interpolated) -> Res
         included_content(bytes, replace, variables, missing).map_err(|error| format!("cannot include '{path}': {error}"))
     });
     found.violations.extend(files.err().unwrap_or_default());
-    match ParsedManifest::from_tree(&tree) {
+    match Manifest::from_tree(&tree) {
         Ok(manifest) if found.violations.is_empty() => {
             let mut local = Resolver { folder, variables, needs }.resolve(fields, &manifest).map_err(ManifestError::Invalid)?;
             local.programs = programs.mounts(&manifest);
@@ -253,7 +253,7 @@ mod tests {
         let names = |text: &str| {
             let mut tree = Node::from_yaml(text).unwrap();
             set_defaults(&mut tree, &Defaults { namespace: Name::new("shop").unwrap() });
-            let manifest = ParsedManifest::from_tree(&tree).unwrap();
+            let manifest = Manifest::from_tree(&tree).unwrap();
             let configs = manifest.configs.iter().map(|one| one.namespace.to_string());
             configs.chain(manifest.deployments.iter().map(|one| one.spec.namespace.to_string())).collect::<Vec<_>>()
         };

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use ring_api::manifest::ParsedManifest;
+use ring_api::manifest::Manifest;
 use ring_api::manifest::compose::Loaded;
 use ring_types::{MountSpec, Name, Specification, UploadChanges};
 use serde_json::Value;
@@ -16,7 +16,7 @@ use crate::push::Build;
 /// A manifest that has passed all checks of the client.
 #[derive(Debug, Default)]
 pub(crate) struct LoadedManifest {
-    pub(crate) manifest: ParsedManifest,
+    pub(crate) manifest: Manifest,
     /// The body of the request. It has placeholders for builds and uploads until it is prepared.
     pub(crate) json: Value,
     pub(crate) warnings: Vec<String>,

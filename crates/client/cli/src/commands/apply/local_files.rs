@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use ring_api::manifest::client_fields::{LOCAL_FILES_SUFFIX, Listing};
-use ring_api::manifest::{Node, ParsedManifest, Value};
+use ring_api::manifest::{Node, Manifest, Value};
 
 use super::loaded::FullName;
 
@@ -72,7 +72,7 @@ impl Programs {
     }
 
     /// Their mounts, except those with a written mode.
-    pub(super) fn mounts(&self, manifest: &ParsedManifest) -> Vec<(FullName, usize)> {
+    pub(super) fn mounts(&self, manifest: &Manifest) -> Vec<(FullName, usize)> {
         let mut found = Vec::new();
         for entry in &manifest.deployments {
             for (i, mount) in entry.spec.volumes.iter().enumerate() {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ring_api::MAX_BODY;
-use ring_api::manifest::{ManifestError, ParsedDeployment, ParsedManifest};
+use ring_api::manifest::{ManifestError, DeploymentEntry, Manifest};
 use ring_types::{ReleasePolicy, Violation};
 use serde_json::{Map, Value};
 
@@ -72,12 +72,12 @@ pub(super) fn merge(mut files: Vec<LoadedFile>) -> Result<LoadedManifest, CliErr
         let message = format!("they have {} bytes, at most {MAX_BODY} are allowed: apply them in several commands", text.len());
         return Err(CliError::Syntax { file: all, message });
     }
-    let mut manifest = ParsedManifest::from_json(text.as_bytes()).map_err(|error| match error {
+    let mut manifest = Manifest::from_json(text.as_bytes()).map_err(|error| match error {
         ManifestError::Syntax { message } => CliError::Syntax { file: all.clone(), message },
         ManifestError::Invalid(violations) => CliError::Invalid { file: all.clone(), violations },
     })?;
     // The JSON value has sorted the deployments by label.
-    let identity = |entry: &ParsedDeployment| (entry.spec.namespace.clone(), entry.spec.name.clone());
+    let identity = |entry: &DeploymentEntry| (entry.spec.namespace.clone(), entry.spec.name.clone());
     let written = files.iter().flat_map(|file| &file.manifest.manifest.deployments);
     let positions: BTreeMap<_, usize> = written.map(identity).zip(0..).collect();
     manifest.deployments.sort_by_key(|entry| positions.get(&identity(entry)).copied());
@@ -180,7 +180,7 @@ mod tests {
 
     fn file(name: &str, text: &str) -> LoadedFile {
         let tree = Node::from_yaml(text).unwrap();
-        let (manifest, json) = (ParsedManifest::from_tree(&tree).unwrap(), tree.to_json());
+        let (manifest, json) = (Manifest::from_tree(&tree).unwrap(), tree.to_json());
         LoadedFile {
             name: name.to_owned(),
             manifest: LoadedManifest { manifest, json, warnings: vec!["check it".to_owned()], ..LoadedManifest::default() },

@@ -24,7 +24,7 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use ring_api::client::{ApplyOptions, Client};
-use ring_api::manifest::ParsedManifest;
+use ring_api::manifest::Manifest;
 use ring_api::model::{AppliedRelease, ApplyDetails, ApplyReply, Deployment, Outdated};
 use ring_types::{Kind, Span};
 
@@ -211,7 +211,7 @@ async fn wait(
 }
 
 /// Another request can scale a worker to zero before the wait has seen its replicas. The worker is then done, but untested.
-fn check_replicas(manifest: &ParsedManifest, done: &[Deployment]) -> Result<(), CliError> {
+fn check_replicas(manifest: &Manifest, done: &[Deployment]) -> Result<(), CliError> {
     let wants_replicas = |worker: &&Deployment| {
         let mut specs = manifest.deployments.iter().map(|entry| &entry.spec).filter(|spec| spec.autoscale.is_none());
         specs.any(|spec| spec.namespace.as_str() == worker.namespace && spec.name.as_str() == worker.name && spec.wanted() > 0)
@@ -223,7 +223,7 @@ fn check_replicas(manifest: &ParsedManifest, done: &[Deployment]) -> Result<(), 
 /// Waits for the verdicts of the deployments, and for the status of their release.
 async fn wait_done(
     client: &Client,
-    manifest: &ParsedManifest,
+    manifest: &Manifest,
     release: Option<&AppliedRelease>,
     groups: DeploymentGroups,
     output: JobOutput,
@@ -257,7 +257,7 @@ fn all_watched(groups: &DeploymentGroups) -> Vec<WaitTarget> {
 }
 
 /// The jobs among the active deployments. Scheduled jobs have no output of their own.
-fn jobs(manifest: &ParsedManifest, active: &[WaitTarget]) -> Vec<WaitTarget> {
+fn jobs(manifest: &Manifest, active: &[WaitTarget]) -> Vec<WaitTarget> {
     let is_job = |name: &str| {
         let mut entries = manifest.deployments.iter().map(|entry| &entry.spec);
         entries
@@ -274,8 +274,8 @@ async fn dry_run(client: &Client, loaded: &LoadedManifest, options: &ApplyOption
     Ok(reply.note(format!("{counts} (dry run: nothing was changed)")))
 }
 
-fn offline_reply(manifest: &ParsedManifest) -> Reply {
-    let line = |entry: &ring_api::manifest::ParsedDeployment| {
+fn offline_reply(manifest: &Manifest) -> Reply {
+    let line = |entry: &ring_api::manifest::DeploymentEntry| {
         format!("deployment {}/{} valid (not sent)", entry.spec.namespace, entry.spec.name)
     };
     let warnings = manifest.deployments.iter().flat_map(|entry| local_warnings(&entry.label, &entry.warnings));
@@ -289,7 +289,7 @@ fn local_warnings<'a>(label: &'a str, warnings: &'a [String]) -> impl Iterator<I
 }
 
 /// Prints a line for each object, and the warnings of the client and the server without duplicates.
-fn print_applied(manifest: &ParsedManifest, reply: &ApplyReply, print_line: PrintLine) -> Result<(), CliError> {
+fn print_applied(manifest: &Manifest, reply: &ApplyReply, print_line: PrintLine) -> Result<(), CliError> {
     let local = manifest.deployments.iter().flat_map(|entry| local_warnings(&entry.label, &entry.warnings));
     let remote = reply.deployments.iter().flat_map(|applied| local_warnings(&applied.label, &applied.warnings));
     for line in local.chain(remote).collect::<BTreeSet<_>>() {
@@ -320,7 +320,7 @@ fn print_secrets(loaded: &LoadedManifest, details: &ApplyDetails, print_line: Pr
 /// Prints the next run of each scheduled job. A failed request is only a warning, because the manifest is applied.
 async fn print_next_runs(
     client: &Client,
-    manifest: &ParsedManifest,
+    manifest: &Manifest,
     reply: &ApplyReply,
     print_line: PrintLine,
 ) -> Result<(), CliError> {

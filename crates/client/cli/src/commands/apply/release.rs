@@ -2,7 +2,7 @@
 
 use clap::Args;
 use ring_api::client::{ApplyOptions, Client};
-use ring_api::manifest::{ManifestError, ParsedManifest, release_to_manifest};
+use ring_api::manifest::{ManifestError, Manifest, release_to_manifest};
 use ring_api::model::{AppliedRelease, ApplyDetails, PlanDetails, ReleaseEffect};
 use ring_types::{Name, ReleasePolicy};
 use serde_json::json;
@@ -67,7 +67,7 @@ fn set_name(loaded: &mut LoadedManifest, name: &Name) -> Result<(), CliError> {
     let (on_failure, watch) = loaded.manifest.release.as_ref().map(|old| (old.on_failure, old.watch)).unwrap_or_default();
     loaded.json["release"] = release_to_manifest(&ReleasePolicy { name: name.clone(), on_failure, watch });
     let file = format!("manifest with --release {name}");
-    let checked = ParsedManifest::from_json(loaded.json.to_string().as_bytes()).map_err(|error| match error {
+    let checked = Manifest::from_json(loaded.json.to_string().as_bytes()).map_err(|error| match error {
         ManifestError::Syntax { message } => CliError::Syntax { file, message },
         ManifestError::Invalid(violations) => CliError::Invalid { file, violations },
     })?;

@@ -1,7 +1,7 @@
 //! The URLs of applied routes, and hints about their requirements.
 
 use ring_api::client::Client;
-use ring_api::manifest::ParsedManifest;
+use ring_api::manifest::Manifest;
 use ring_types::ingress::{RouteDefinition, RouteTls};
 
 use super::result::PrintLine;
@@ -10,7 +10,7 @@ use crate::error::CliError;
 use crate::output::print_note;
 
 /// Prints the routes of the field `routes`. Routes from labels can lose a conflict, so only `ring route list` shows them.
-pub(super) async fn print_routes(client: &Client, manifest: &ParsedManifest, print_line: PrintLine) -> Result<(), CliError> {
+pub(super) async fn print_routes(client: &Client, manifest: &Manifest, print_line: PrintLine) -> Result<(), CliError> {
     let published: Vec<_> = manifest.deployments.iter().map(|entry| &entry.spec).filter(|spec| !spec.routes.is_empty()).collect();
     for spec in &published {
         let name = format!("{}/{}", spec.namespace, spec.name);

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use ring_api::manifest::client_fields::{BuildSecretFields, ClientFields, SecretEntry, SecretOrigin, WrittenBuild};
-use ring_api::manifest::{ParsedManifest, Variables};
+use ring_api::manifest::{Manifest, Variables};
 use ring_types::{RuntimeKind, Specification, Violation};
 
 use super::input::read_bytes;
@@ -36,7 +36,7 @@ pub(super) struct Resolver<'a> {
 type BuildOf<'a> = (&'a WrittenBuild, &'a Specification);
 
 impl Resolver<'_> {
-    pub(super) fn resolve(&self, fields: ClientFields, manifest: &ParsedManifest) -> Result<LocalSources, Vec<Violation>> {
+    pub(super) fn resolve(&self, fields: ClientFields, manifest: &Manifest) -> Result<LocalSources, Vec<Violation>> {
         let (mut local, mut violations) = (LocalSources::default(), Vec::new());
         let spec = |label: &str| manifest.deployments.iter().find(|entry| entry.label == label).map(|entry| &entry.spec);
         let builds = fields.builds.iter().filter_map(|build| Some((build, spec(&build.label)?))).collect();
@@ -164,7 +164,7 @@ fn tag((written, spec): BuildOf<'_>) -> String {
 }
 
 /// Puts each build after its contexts and, where this is possible, after the builds of its dependencies.
-fn in_order<'a>(mut open: Vec<BuildOf<'a>>, manifest: &ParsedManifest) -> Vec<BuildOf<'a>> {
+fn in_order<'a>(mut open: Vec<BuildOf<'a>>, manifest: &Manifest) -> Vec<BuildOf<'a>> {
     open.sort_by_cached_key(|(_, spec)| count_dependencies(spec, manifest));
     let mut ordered = Vec::new();
     while !open.is_empty() {
@@ -180,7 +180,7 @@ fn in_order<'a>(mut open: Vec<BuildOf<'a>>, manifest: &ParsedManifest) -> Vec<Bu
 }
 
 /// Includes indirect dependencies, so a deployment has a higher count than each of its dependencies.
-fn count_dependencies(spec: &Specification, manifest: &ParsedManifest) -> usize {
+fn count_dependencies(spec: &Specification, manifest: &Manifest) -> usize {
     let (mut seen, mut open) = (std::collections::BTreeSet::new(), vec![spec]);
     while let Some(next) = open.pop() {
         for name in next.depends_on.iter().map(|on| on.deployment.as_str()).filter(|name| seen.insert(*name)) {

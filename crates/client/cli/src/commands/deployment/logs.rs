@@ -167,7 +167,7 @@ impl Gaps {
     /// once until the instance has output again.
     fn record_gap(&mut self, gap: &LogGap) -> Option<String> {
         let earlier = self.open.insert(gap.instance, gap.clone());
-        earlier.is_none_or(|earlier| earlier.is_deleted() != gap.is_deleted()).then(|| gap_message(gap))
+        earlier.is_none_or(|earlier| earlier.deleted != gap.deleted).then(|| gap_message(gap))
     }
 
     fn record_line(&mut self, of: InstanceId) {
@@ -177,7 +177,7 @@ impl Gaps {
 
     /// Returns the result of the command. It is an error if no instance had any output, and a later attempt may find some.
     fn finish(self) -> Result<Reply, CliError> {
-        match self.open.into_values().find(|gap| !gap.is_deleted()) {
+        match self.open.into_values().find(|gap| !gap.deleted) {
             Some(gap) if !self.any => Err(CliError::Failed {
                 message: gap_message(&gap),
                 details: Vec::new(),

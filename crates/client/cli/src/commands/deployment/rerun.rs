@@ -105,7 +105,7 @@ fn manifest(job: &Deployment) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use ring_api::manifest::ParsedManifest;
+    use ring_api::manifest::Manifest;
     use ring_types::{EnvValue, OnNodeLoss, RuntimeKind};
 
     use super::*;
@@ -120,7 +120,7 @@ mod tests {
             on_node_loss: Some(OnNodeLoss::Reschedule),
             ..fixtures::job()
         };
-        let read = ParsedManifest::from_json(manifest(&job).to_string().as_bytes()).unwrap();
+        let read = Manifest::from_json(manifest(&job).to_string().as_bytes()).unwrap();
         let spec = &read.deployments[0].spec;
         assert_eq!((spec.namespace.as_str(), spec.name.as_str(), spec.kind), ("production", "migrate", Kind::Job));
         assert_eq!((&spec.command, &spec.labels, &spec.resources), (&job.command, &job.labels, &job.resources));
@@ -140,13 +140,13 @@ mod tests {
     fn allowed_namespaces_are_kept() {
         let mut job = fixtures::job();
         job.allow_from = vec!["shop".to_owned()];
-        let read = ParsedManifest::from_json(manifest(&job).to_string().as_bytes()).unwrap();
+        let read = Manifest::from_json(manifest(&job).to_string().as_bytes()).unwrap();
         assert_eq!(read.deployments[0].spec.allow_from, ["shop"]);
     }
 
     #[test]
     fn routes_are_kept() {
-        let read = |json: &str| ParsedManifest::from_json(json.as_bytes()).unwrap().deployments.remove(0).spec;
+        let read = |json: &str| Manifest::from_json(json.as_bytes()).unwrap().deployments.remove(0).spec;
         let before = read(r#"{"deployments": {"w": {"image": "i", "routes": [{"host": "a.test", "port": 80, "tls": false}]}}}"#);
         let worker = Deployment { options: (&before).into(), ..fixtures::worker() };
         assert_eq!(read(&manifest(&worker).to_string()).routes, before.routes);
@@ -155,7 +155,7 @@ mod tests {
     #[test]
     fn a_process_has_no_image() {
         let job = Deployment { runtime: RuntimeKind::Process, image: String::new(), ..fixtures::job() };
-        assert!(ParsedManifest::from_json(manifest(&job).to_string().as_bytes()).is_ok());
+        assert!(Manifest::from_json(manifest(&job).to_string().as_bytes()).is_ok());
     }
 
     #[test]
@@ -166,7 +166,7 @@ mod tests {
             "cap_add": ["NET_ADMIN"], "cap_drop": ["ALL"], "ulimits": { "memlock": -1 }, "shm_size": "64Mi", "read_only": true,
             "sysctls": { "net.core.somaxconn": "9" }, "extra_hosts": { "db": "::1" }, "tmpfs": ["/a", "/b:size=1m"],
         } } });
-        let read = |json: &Value| ParsedManifest::from_json(json.to_string().as_bytes()).unwrap().deployments.remove(0).spec;
+        let read = |json: &Value| Manifest::from_json(json.to_string().as_bytes()).unwrap().deployments.remove(0).spec;
         let before = read(&original);
         let after = read(&manifest(&Deployment { options: (&before).into(), ..fixtures::job() }));
         assert_eq!((after.schedule, after.parallel), (before.schedule, before.parallel));

@@ -112,7 +112,7 @@ fn other_change(plan: &PlanReply) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use ring_api::manifest::ParsedManifest;
+    use ring_api::manifest::Manifest;
     use ring_types::Autoscale;
 
     use super::*;
@@ -139,7 +139,7 @@ mod tests {
         let mut specification = reply_to_manifest(&worker());
         specification.insert("replicas".to_owned(), 5.into());
         let text = json!({ "deployments": { "api": specification } }).to_string();
-        let read = ParsedManifest::from_json(text.as_bytes()).unwrap();
+        let read = Manifest::from_json(text.as_bytes()).unwrap();
         let spec = &read.deployments[0].spec;
         assert_eq!((spec.replicas, spec.kind, spec.restart), (5, Kind::Worker, worker().restart));
     }

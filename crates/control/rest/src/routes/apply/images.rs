@@ -1,18 +1,14 @@
 //! Rejects stored images and uploads that the namespace does not have.
 
-use ring_api::manifest::ParsedManifest;
+use ring_api::manifest::Manifest;
 use ring_state::State;
 use ring_types::image::StoredRef;
-use ring_types::{Feature, Rule, Violation};
+use ring_types::{Rule, Violation};
 
 use crate::error::{ApiError, Result};
 
 /// Checks the references that `must_exist` selects.
-pub(super) fn check(manifest: &ParsedManifest, state: &State, must_exist: impl Fn(&StoredRef) -> bool) -> Result<()> {
-    // A plan passes no other check of the cluster version, and its client must fail before it builds.
-    if let Some(refusal) = state.check_feature(Feature::StoredImages).filter(|_| are_used(manifest)) {
-        return Err(refusal.into());
-    }
+pub(super) fn check(manifest: &Manifest, state: &State, must_exist: impl Fn(&StoredRef) -> bool) -> Result<()> {
     let mut violations = Vec::new();
     for entry in &manifest.deployments {
         let (label, namespace) = (&entry.label, &entry.spec.namespace);
@@ -34,6 +30,6 @@ pub(super) fn check(manifest: &ParsedManifest, state: &State, must_exist: impl F
     if violations.is_empty() { Ok(()) } else { Err(ApiError::invalid(violations)) }
 }
 
-pub(super) fn are_used(manifest: &ParsedManifest) -> bool {
+pub(super) fn are_used(manifest: &Manifest) -> bool {
     manifest.deployments.iter().any(|entry| entry.spec.stored_images().next().is_some())
 }

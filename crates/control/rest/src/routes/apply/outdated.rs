@@ -1,13 +1,13 @@
 //! Finds workers that still run with old config contents.
 
-use ring_api::manifest::ParsedManifest;
+use ring_api::manifest::Manifest;
 use ring_api::model::Outdated;
 use ring_state::{Deployment, State};
 use ring_types::{Kind, Name, VolumeKind};
 
 /// Workers with instances that are older than a config they mount. Only workers of the manifest, and workers that mount a config
 /// of it.
-pub(super) fn outdated(manifest: &ParsedManifest, state: &State) -> Vec<Outdated> {
+pub(super) fn outdated(manifest: &Manifest, state: &State) -> Vec<Outdated> {
     let concerned = |deployment: &Deployment, config: &Name| {
         let spec = &deployment.spec;
         let applied = manifest.deployments.iter().any(|d| d.spec.namespace == spec.namespace && d.spec.name == spec.name);
@@ -62,15 +62,15 @@ mod tests {
         assert!(!matches!(reply, Reply::Refused(_)), "{reply:?}");
     }
 
-    fn manifest(content: &str) -> ParsedManifest {
+    fn manifest(content: &str) -> Manifest {
         let mount = serde_json::json!({ "type": "config", "source": "nginx", "key": "conf", "destination": "/conf" });
         let web = serde_json::json!({ "name": "web", "namespace": "shop", "image": "web:1", "volumes": [mount] });
         let config = serde_json::json!({ "name": "nginx", "namespace": "shop", "data": { "conf": content } });
         let text = serde_json::json!({ "configs": { "nginx": config }, "deployments": { "web": web } }).to_string();
-        ParsedManifest::from_json(text.as_bytes()).unwrap()
+        Manifest::from_json(text.as_bytes()).unwrap()
     }
 
-    fn apply(manifest: &ParsedManifest, id: u128) -> Command {
+    fn apply(manifest: &Manifest, id: u128) -> Command {
         let config = |entry: &ring_api::manifest::ConfigEntry| ApplyConfig {
             id: ConfigId(Uuid::from_u128(id)),
             namespace: entry.namespace.clone(),
@@ -116,7 +116,7 @@ mod tests {
         assert_eq!(outdated(&manifest("new"), &state), std::slice::from_ref(&expected));
         run(&mut state, apply(&manifest("new"), 6));
         assert_eq!(outdated(&manifest("new"), &state), [expected], "an apply without changes must report it too");
-        let other = ParsedManifest { deployments: Vec::new(), configs: Vec::new(), ..manifest("new") };
+        let other = Manifest { deployments: Vec::new(), configs: Vec::new(), ..manifest("new") };
         assert_eq!(outdated(&other, &state), [], "a manifest with other objects must report nothing");
     }
 }

@@ -1,15 +1,15 @@
 //! Plans an apply. The command runs on a copy of the state, and the planner places the new instances. Nothing is committed.
 
-use ring_api::manifest::{ConfigEntry, ParsedDeployment, ParsedManifest};
+use ring_api::manifest::{ConfigEntry, DeploymentEntry, Manifest};
 use ring_api::model::{
-    AppliedRelease, ApplyOutcome, FieldChange, Manner, PlanDetails, PlanReply, PlannedConfig, PlannedDeployment, PlannedInstance,
-    PlannedNamespace,
+    AppliedRelease, ApplyOutcome, FieldChange, Manner, PlanReply, PlannedConfig, PlannedDeployment, PlannedInstance,
+    PlannedNamespace, WarningKind,
 };
 use ring_planner::{Preview, preview};
 use ring_state::{Command, Deployment, DeploymentChange, DeploymentOutcome, Entry, ReleasePreview, Reply, State, Strategy};
 use ring_types::{Name, Revision};
 
-use super::{apply_outcome, crowding, data_warnings, missing_references, namespaces, removals, stale_nodes};
+use super::{apply_outcome, data_warnings, namespaces};
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
 use crate::routes::volumes::warnings as volume_warnings;
@@ -19,7 +19,7 @@ use crate::view::release_changes::applied_release;
 use crate::{clock, view};
 
 /// Applies `command` to a copy of `before` and describes the result.
-pub(super) fn plan(before: &State, manifest: &ParsedManifest, request: &RequestContext, command: Command) -> Result<PlanDetails> {
+pub(super) fn plan(before: &State, manifest: &Manifest, request: &RequestContext, command: Command) -> Result<PlanReply> {
     let (after, outcomes, release) = apply_to_copy(before, request, command)?;
     let changed = |outcome: &&DeploymentOutcome| outcome.outcome != DeploymentChange::Unchanged;
     let ids: Vec<_> = outcomes.iter().filter(changed).map(|outcome| outcome.id).collect();
@@ -28,13 +28,15 @@ pub(super) fn plan(before: &State, manifest: &ParsedManifest, request: &RequestC
         let preview = if changed(&outcome) { previews.next() } else { None };
         deployment(BeforeAfter { before, after: &after }, manifest, (entry, outcome), preview)
     });
-    let plan = PlanReply {
+    Ok(PlanReply {
         deployments: deployments.collect(),
         namespaces: namespaces(manifest).into_iter().map(|name| namespace(name, before)).collect(),
         configs: manifest.configs.iter().map(|entry| config(entry, before)).collect(),
         revision: before.revision().0,
-    };
-    Ok(PlanDetails::new(plan, release))
+        release,
+        reruns: false,
+        complete_apply: true,
+    })
 }
 
 /// The state after the command, the result for each deployment, and the effect on the release.
@@ -82,8 +84,8 @@ fn config(entry: &ConfigEntry, before: &State) -> PlannedConfig {
 
 fn deployment(
     BeforeAfter { before, after }: BeforeAfter<'_>,
-    manifest: &ParsedManifest,
-    (entry, outcome): (&ParsedDeployment, &DeploymentOutcome),
+    manifest: &Manifest,
+    (entry, outcome): (&DeploymentEntry, &DeploymentOutcome),
     preview: Option<Preview>,
 ) -> PlannedDeployment {
     let spec = &entry.spec;
@@ -99,15 +101,11 @@ fn deployment(
     let then: Option<&Deployment> = after.deployment(outcome.id).map(AsRef::as_ref);
     let how = manner(outcome.outcome, then.and_then(|then| then.rollout).map(|rollout| rollout.strategy));
     let rolling = then.filter(|_| how == Some(Manner::Rolling));
-    let about_nodes = [crowding::warning(before, spec), stale_nodes::warning(before, spec, outcome.outcome)];
-    let about_pace = [rolling.and_then(canary), rolling.and_then(pace)].into_iter().chain(about_nodes).flatten().collect();
-    let discarded = then.and_then(|new| data_warnings::discarded(before, new));
-    let about_data = discarded
-        .into_iter()
-        .chain(removals::warnings(before, spec))
-        .chain(volume_warnings::after_apply(after, spec, manifest.deployments.iter().map(|other| &other.spec)))
-        .chain(current.and_then(|_| data_warnings::ties(spec)))
-        .collect();
+    let mut warnings = super::warnings(before, manifest, entry, outcome.outcome);
+    warnings.extend(then.and_then(|new| data_warnings::discarded(before, new)));
+    warnings.extend(volume_warnings::after_apply(after, spec, manifest.deployments.iter().map(|other| &other.spec)));
+    warnings.add(WarningKind::Placement, current.and_then(|_| data_warnings::ties(spec)));
+    warnings.add(WarningKind::Update, rolling.and_then(canary));
     PlannedDeployment {
         label: entry.label.clone(),
         namespace: spec.namespace.to_string(),
@@ -115,11 +113,12 @@ fn deployment(
         kind: spec.kind,
         outcome: apply_outcome(outcome.outcome),
         how,
+        pace: rolling.and_then(pace),
         current_id: current.map(|current| current.id),
         changes: fields(BeforeAfter { before, after }, current.map(AsRef::as_ref), then, entry),
         placement: placed.collect(),
         waits_for: preview.waits_for,
-        warnings: [entry.warnings.clone(), missing_references::missing(entry, manifest, before), about_data, about_pace].concat(),
+        warnings,
     }
 }
 
@@ -135,8 +134,8 @@ fn pace(new: &Deployment) -> Option<String> {
     let order = if new.has_strategy(Strategy::BySlot) { ", and each old instance stops first" } else { "" };
     match new.spec.update.map(|_| new.update_parallelism().min(new.desired_replicas()))? {
         0 | 1 if order.is_empty() => None,
-        0 | 1 => Some(format!("{}one instance at a time{order}", PlannedDeployment::PACE)),
-        count => Some(format!("{}up to {count} instances at a time{order}", PlannedDeployment::PACE)),
+        0 | 1 => Some(format!("one instance at a time{order}")),
+        count => Some(format!("up to {count} instances at a time{order}")),
     }
 }
 
@@ -156,7 +155,7 @@ fn fields(
     BeforeAfter { before, after }: BeforeAfter<'_>,
     current: Option<&Deployment>,
     then: Option<&Deployment>,
-    entry: &ParsedDeployment,
+    entry: &DeploymentEntry,
 ) -> Vec<FieldChange> {
     let spec = &entry.spec;
     let Some(current) = current else { return new_fields(spec) };

@@ -1,10 +1,10 @@
 //! The options of an apply that concern its release.
 
-use ring_api::manifest::ParsedManifest;
+use ring_api::manifest::Manifest;
 use ring_api::model::AppliedRelease;
 use ring_api::query::{self, QueryError};
 use ring_state::{ReleaseTarget, State, limits};
-use ring_types::{Feature, OnReleaseFailure, ReleasePolicy, Span};
+use ring_types::{OnReleaseFailure, ReleasePolicy, Span};
 
 use crate::auth::{Caller, Resource, Verb};
 use crate::error::Result;
@@ -19,13 +19,13 @@ pub(super) struct ReleaseOptions {
     pub(super) note: String,
     pub(super) prune: bool,
     pub(super) partial: bool,
-    files: Vec<String>,
-    watch: Option<Span>,
+    pub(super) files: Vec<String>,
+    pub(super) watch: Span,
 }
 
 impl ReleaseOptions {
     /// `None` for a manifest without a release. Its request must then have none of the options, because they would have no effect.
-    pub(super) fn parse(query: &str, manifest: &ParsedManifest, caller: &Caller) -> Result<Option<Self>> {
+    pub(super) fn parse(query: &str, manifest: &Manifest, caller: &Caller) -> Result<Option<Self>> {
         let (note, prune) = (query::value(query, "note"), query::flag(query, "prune")?);
         let partial = query::flag(query, "partial")?;
         let if_release = query::parse_query_value(query, "if_release")?;
@@ -55,6 +55,7 @@ impl ReleaseOptions {
                 format!("a release stores {limit} names of {MAX_FILE_NAME} bytes at most: omit the parameter"),
             );
         }
+        let default_watch = if policy.on_failure == OnReleaseFailure::Rollback { ReleasePolicy::WATCH } else { Span::ZERO };
         Ok(Some(Self {
             target,
             on_failure: policy.on_failure,
@@ -63,19 +64,8 @@ impl ReleaseOptions {
             prune,
             partial,
             files,
-            watch: policy.watch,
+            watch: policy.watch.unwrap_or(default_watch),
         }))
-    }
-
-    /// The names are optional, so an older cluster drops them.
-    pub(super) fn files(&self, state: &State) -> Vec<String> {
-        if state.has(Feature::WatchedReleases) { self.files.clone() } else { Vec::new() }
-    }
-
-    /// An older cluster has no default, and rejects a written time.
-    pub(super) fn watch(&self, state: &State) -> Span {
-        let has_default = self.on_failure == OnReleaseFailure::Rollback && state.has(Feature::WatchedReleases);
-        self.watch.or(has_default.then_some(ReleasePolicy::WATCH)).unwrap_or(Span::ZERO)
     }
 
     /// An automatic rollback writes the configs of the last successful release for the caller.

@@ -1,7 +1,7 @@
 //! The values of secrets in an apply.
 
-use ring_api::manifest::{ParsedManifest, SecretValueEntry};
-use ring_api::model::AppliedSecret;
+use ring_api::manifest::{Manifest, SecretValueEntry};
+use ring_api::model::{AppliedSecret, WarningKind};
 use ring_ca::pki::SecretKey;
 use ring_ca::secrets::seal_for_apply;
 use ring_state::{ApplySecret, Command, Entry, State};
@@ -17,7 +17,7 @@ pub(super) fn seal(
     key: &SecretKey,
     state: &State,
     request: &RequestContext,
-    manifest: &ParsedManifest,
+    manifest: &Manifest,
 ) -> Result<Vec<ApplySecret>> {
     let seal = |SecretValueEntry { namespace, name, value }: &SecretValueEntry| {
         check_value(state, (namespace, name), value)?;
@@ -45,7 +45,7 @@ pub(super) fn results(before: &State, secrets: &[ApplySecret]) -> Vec<AppliedSec
         applied.name = one.name.to_string();
         applied.changed = one.equal_to.is_none();
         let rotated = before.secret_named(&one.namespace, &one.name).filter(|old| old.history.is_rotated && applied.changed);
-        applied.warnings.extend(rotated.map(|old| {
+        applied.warnings.add(WarningKind::ReplacedSecret, rotated.map(|old| {
             format!("this apply replaces the value that `ring secret create` has set at {}", old.updated_at.whole_seconds())
         }));
         applied

@@ -10,7 +10,7 @@ use ring_api::query;
 use ring_image_store::{BlobKey, Part, Prepared};
 use ring_state::{Command, ImageCommand, PushImage, State};
 use ring_types::image::{MAX_NAME, is_name, is_tag};
-use ring_types::{Feature, Name, Rule};
+use ring_types::{Name, Rule};
 
 use crate::auth::{Caller, Resource, Verb};
 use crate::body::{Body, Id, Json, Raw};
@@ -29,8 +29,7 @@ fn writable_namespace(caller: &Caller, state: &State, name: &str) -> Result<Name
     if state.namespace(&namespace).is_none() {
         caller.require(Verb::Write, Resource::Namespaces)?;
     }
-    let refusal = state.check_feature(Feature::StoredImages);
-    refusal.map_or(Ok(namespace), |refusal| Err(ApiError::new(ErrorCode::ObjectState, refusal.to_string())))
+    Ok(namespace)
 }
 
 fn uploads(missing: BTreeMap<BlobKey, u64>) -> Vec<BlobUpload> {

@@ -104,7 +104,7 @@ fn incomplete(mut gaps: Vec<model::LogGap>) -> Option<HeaderValue> {
 
 /// Whether a later request may return more output.
 pub(super) fn any_unreachable(gaps: &[model::LogGap]) -> bool {
-    gaps.iter().any(|gap| !gap.is_deleted())
+    gaps.iter().any(|gap| !gap.deleted)
 }
 
 /// The error if no output is available, with one reason for each node.

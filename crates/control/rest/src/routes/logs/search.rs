@@ -112,7 +112,7 @@ impl SearchEvents {
             let state = self.app.store.local_state();
             let id = gap.instance.filter(|id| self.expected.contains(id) && expects_output(&state, *id))?;
             let missing = LogOrigin::new(&state, state.instance(id)?).gap(&LogError::NotFound);
-            gap.permanent = missing.is_deleted();
+            gap.permanent = missing.deleted;
             gap.reason = missing.reason;
         }
         Some(gap)

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ring_api::model::{FieldChange, ReleaseChange, ReleaseEffect, ReleaseObject};
+use ring_api::model::{FieldChange, ReleaseChange, ReleaseEffect, ReleaseObject, Warning, WarningKind};
 use ring_state::{DeploymentChange, DeploymentOutcome, Release, ReleaseMember, ReleasePreview, Secret, State};
 use ring_types::Name;
 
@@ -30,7 +30,7 @@ pub(super) fn changes(before: &State, newest: &Release, preview: &ReleasePreview
         deployments.entry(left.name.clone()).and_modify(|known| known.effect = left.effect).or_insert(left);
     }
     for (name, warning) in restored.map(|release| not_restored(before, release)).unwrap_or_default() {
-        deployments.entry(name).and_modify(|known| known.warnings.push(warning));
+        deployments.entry(name).and_modify(|known| known.warnings.push(Warning::new(WarningKind::NotRestored, warning)));
     }
     let configs = restored.into_iter().flat_map(|release| after.release_configs(release));
     let configs = configs.filter_map(|new| config_change(before.config_named(&new.namespace, &new.name), new, caller));
@@ -71,10 +71,10 @@ fn update(before: &State, after: &State, outcome: &DeploymentOutcome) -> Option<
     if let Some(old) = old {
         change.fields.extend(changed_files((before, old), (after, new)));
     }
-    change.warnings.extend(removals::warnings(before, &new.spec));
-    change.warnings.extend(stale_nodes::warning(before, &new.spec, outcome.outcome));
+    change.warnings.add(WarningKind::Removal, removals::warnings(before, &new.spec));
+    change.warnings.add(WarningKind::Placement, stale_nodes::warning(before, &new.spec, outcome.outcome));
     if matches!(outcome.outcome, DeploymentChange::Restored(_)) {
-        change.warnings.push("the running update is cancelled, and the version before it stays".to_owned());
+        change.warnings.push(Warning::new(WarningKind::Update, "the running update is cancelled, and the version before it stays"));
         // The fields compare with the cancelled version, which hides a change of the one that stays.
         let (from, to) = (before.deployment(new.id).map_or(new.spec.replicas, |kept| kept.spec.replicas), new.spec.replicas);
         if from != to {
@@ -82,8 +82,9 @@ fn update(before: &State, after: &State, outcome: &DeploymentOutcome) -> Option<
             change.fields.push(FieldChange { path: "replicas".to_owned(), from: from.into(), to: to.into() });
         }
     } else if before.deployment(new.id).is_none() {
-        change.warnings.extend(data_warnings::discarded(before, new).into_iter().chain(unknown_digest(after, new.id)));
-        change.warnings.extend(data_warnings::starts_empty(before, new));
+        change.warnings.extend(data_warnings::discarded(before, new));
+change.warnings.add(WarningKind::Image, unknown_digest(after, new.id));
+        change.warnings.add(WarningKind::AnonymousVolume, data_warnings::starts_empty(before, new));
     }
     Some(change)
 }
@@ -102,7 +103,7 @@ fn withdrawn_job(before: &State, after: &State, member: &ReleaseMember) -> Optio
     let exists = |state: &State| state.deployment(id).is_some_and(|job| !job.deleting);
     (exists(before) && !exists(after)).then(|| {
         let mut removed = change(ReleaseObject::Deployment, &member.spec.name, ReleaseEffect::Removed);
-        removed.warnings.push("the job has not started, so it is deleted at once".to_owned());
+        removed.warnings.push(Warning::new(WarningKind::Removal, "the job has not started, so it is deleted at once"));
         removed
     })
 }

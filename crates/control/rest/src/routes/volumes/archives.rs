@@ -13,7 +13,7 @@ use ring_api::{model, query};
 use ring_proto::agent::v1::volume_stream::{Export, Work};
 use ring_proto::agent::v1::{ExecStart, NewData};
 use ring_state::{AuditObject, RefusalReason, Reply, State, TransferCommand, TransferProgress, TransferWork};
-use ring_types::{Feature, InstanceId, NodeId, RequestId, RuntimeKind, TransferId, TransferPhase, VolumeId};
+use ring_types::{InstanceId, NodeId, RequestId, RuntimeKind, TransferId, TransferPhase, VolumeId};
 use ring_volume_coordinator::{IMPORT_REPORT_INTERVAL, new_data, stream_request, volume_data};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
@@ -59,8 +59,8 @@ async fn export_volume(
     if state.is_lost_or_removed(node) {
         return Err(RefusalReason::TransferNodeLost { node: node_name(&state, node) }.into());
     }
-    if !state.has(Feature::Transfers) || state.node(node).is_some_and(|node| !node.info.level.has(Feature::Transfers)) {
-        return Err(unsuitable(format!("{}: its agent or a control node is too old for an export; upgrade it", subject(volume))));
+    if state.node(node).is_some_and(|node| node.has_other_format()) {
+        return Err(unsuitable(format!("{}: its node has another data format; run `ring host upgrade`", subject(volume))));
     }
     let object =
         AuditObject { kind: "volume".to_owned(), name: volume.name.to_string(), id: id.to_string(), outcome: String::new() };

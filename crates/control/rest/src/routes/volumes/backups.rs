@@ -7,7 +7,7 @@ use ring_api::problem::Problem;
 use ring_api::query;
 use ring_planner::backups::backup_work;
 use ring_state::AuditObject;
-use ring_types::{BackupLocation, BackupMode, BackupPolicy, Feature, Retention, Rule, StoredBackup};
+use ring_types::{BackupLocation, BackupMode, BackupPolicy, Retention, Rule, StoredBackup};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -93,7 +93,6 @@ async fn delete_backups(
     Body(body): Body<DeleteBackups>,
 ) -> Result<Json<Vec<Backup>>> {
     let (state, VolumeName(namespace, name)) = (app.store.read().await?, &volume);
-    state.check_feature(Feature::VolumeLineage).map_or(Ok(()), Err)?;
     if body.backups.is_empty() {
         return Err(ApiError::violation("backups", "backup.backups", Rule::Required, "name at least one backup"));
     }

@@ -7,12 +7,12 @@ use std::time::Duration;
 use axum::extract::State as Shared;
 use futures::{StreamExt as _, stream};
 use ring_api::errors::ErrorCode;
-use ring_api::model::{AdoptCopy, RestoreVolume, Transfer};
+use ring_api::model::{AdoptCopy, RestoreVolume, Transfer, WarningKind, Warnings};
 use ring_api::problem::Problem;
 use ring_planner::transfers::check_destination;
 use ring_state::{Command, HostCommand, State, TransferWork};
 use ring_types::{
-    BackupLocation, BackupMode, BackupPolicy, CopyMark, Feature, Kind, Name, NodeId, Rule, Span, StoredBackup, VolumeId,
+    BackupLocation, BackupMode, BackupPolicy, CopyMark, Kind, Name, NodeId, Rule, Span, StoredBackup, VolumeId,
 };
 use ring_volume_coordinator::keeps_marks;
 use tokio::time::timeout;
@@ -101,7 +101,7 @@ async fn restore_volume(
     let node = new.select_node(&app.store.local_state(), body.node.as_deref(), preferred, Some(runtime))?;
     let (state, started) = new.start(&app, node).await?;
     let Json(mut view) = find(&state, &caller, started.id)?;
-    view.warnings = choice.warnings(&state, backup, body.backup.is_some());
+    view.warnings = Warnings::of(WarningKind::Backup, choice.warnings(&state, backup, body.backup.is_some()));
     Ok(Json(view))
 }
 
@@ -143,7 +143,6 @@ async fn adopt_copy(
     if state.past_request(request.0).is_some() {
         return Ok(Json(find(&state, &caller, transfer_id(&request)).ok().map(|started| started.0)));
     }
-    state.check_feature(Feature::VolumeLineage).map_or(Ok(()), Err)?;
     let (node, work) = if body.undo {
         let kept = state.replaced_volume(namespace, name).and_then(|kept| kept.node.zip(Some(kept.id)));
         let none =

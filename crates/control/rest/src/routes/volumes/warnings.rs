@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
+use ring_api::model::{WarningKind, Warnings};
 use ring_state::{BackupTarget, Deployment, State};
 use ring_types::{BackupMode, ClusterIncarnation, MountSpec, Name, NodeId, Specification, VolumeDriver, VolumeId};
 use ring_volume_coordinator::volume_data;
@@ -29,7 +30,7 @@ fn local_mounts(spec: &Specification) -> impl Iterator<Item = (&MountSpec, Name)
 }
 
 /// One warning for each volume of `spec` that has no data yet, although its name has backups, or a copy that a restored cluster lacks.
-pub(crate) async fn unused_backups(app: &App, caller: &Caller, state: &State, spec: &Specification) -> Vec<String> {
+pub(crate) async fn unused_backups(app: &App, caller: &Caller, state: &State, spec: &Specification) -> Warnings {
     let is_new = |name: &Name| {
         let has_no_data =
             state.volume_named(&spec.namespace, name).is_none_or(|one| !one.used && one.driver == VolumeDriver::Local);
@@ -48,7 +49,7 @@ pub(crate) async fn unused_backups(app: &App, caller: &Caller, state: &State, sp
     });
     let checks: Vec<_> = new.map(|one| check_target(app, caller, state, one)).collect();
     let (copies, backups) = tokio::join!(join_all(copies), join_all(checks));
-    copies.into_iter().chain(backups).flatten().collect::<BTreeSet<_>>().into_iter().collect()
+    Warnings::of(WarningKind::Data, copies.into_iter().chain(backups).flatten().collect::<BTreeSet<_>>())
 }
 
 async fn check_hosts(app: &App, state: &State, volume: VolumeName) -> Option<String> {
@@ -86,7 +87,7 @@ pub(crate) fn after_apply<'a>(
     after: &State,
     spec: &Specification,
     others: impl Iterator<Item = &'a Specification>,
-) -> Vec<String> {
+) -> Warnings {
     let with_policy = local_mounts(spec).filter(|(mount, _)| mount.backup.is_some());
     let delayed = with_policy.filter_map(|(_, name)| {
         let until = after.volume_named(&spec.namespace, &name)?.retention.as_ref()?.pending_until?.whole_seconds();
@@ -104,7 +105,9 @@ pub(crate) fn after_apply<'a>(
     let skipped =
         replaced.map(|name| format!("this job ran before volume '{name}' got other data; to run it again, add --rerun"));
     let rivals = local_mounts(spec).filter_map(|(mount, name)| rival_policy(after, spec, mount, &name));
-    delayed.chain(rivals).chain(skipped).collect()
+    let mut warnings = Warnings::of(WarningKind::Backup, delayed.chain(rivals));
+    warnings.add(WarningKind::Data, skipped);
+    warnings
 }
 
 fn rival_policy(after: &State, spec: &Specification, mount: &MountSpec, volume: &Name) -> Option<String> {

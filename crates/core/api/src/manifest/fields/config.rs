@@ -8,7 +8,7 @@ use ring_types::{Name, Rule};
 
 use super::environment::LABELS;
 use super::name::object_name;
-use crate::manifest::compat::short_forms;
+use crate::manifest::spellings::short_forms;
 use crate::manifest::defaults;
 use crate::manifest::entries::{ConfigEntry, NamespaceEntry};
 use crate::manifest::syntax::{Entry, Node, Value};
@@ -66,7 +66,7 @@ table! {
     "files": map("key", &[PATH]), "none",
         "Files that the command line reads. Paths are relative to the manifest. The contents can be binary.",
         ignored, read reject_files;
-    "binary": map("key", &[BASE64]), "none", "Contents that are not UTF-8 text.", binary, read read_binary, since BinaryConfigs;
+    "binary": map("key", &[BASE64]), "none", "Contents that are not UTF-8 text.", binary, read read_binary;
     "interpolate": Boolean, "`data` yes, `files` no",
         "`true` also replaces variables in `files`. `false` replaces none, not even in `data`.", ignored, read ignore;
     "labels": LABELS, "none", "", labels;

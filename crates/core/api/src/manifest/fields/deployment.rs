@@ -8,13 +8,14 @@ use super::lifecycle::RestartFields;
 use super::name::object_name;
 use super::network::NetworkFields;
 use super::placement::{PlacementFields, Replicas};
-use crate::manifest::compat::short_forms;
+use crate::manifest::spellings::short_forms;
 use crate::manifest::defaults;
-use crate::manifest::entries::ParsedDeployment;
+use crate::manifest::entries::DeploymentEntry;
 use crate::manifest::syntax::{Entry, MAX_DEPLOYMENTS, Node, Value};
 use crate::manifest::table::{FieldPath, Reader};
+use crate::model::{WarningKind, Warnings};
 
-pub(super) fn deployments(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Vec<ParsedDeployment>> {
+pub(super) fn deployments(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Vec<DeploymentEntry>> {
     let count = node.entries().map_or(0, <[Entry]>::len);
     if count > MAX_DEPLOYMENTS {
         let message = format!("{count} deployments in one manifest, at most {MAX_DEPLOYMENTS}");
@@ -32,7 +33,7 @@ pub(crate) fn read_deployment(
     label: &str,
     key_line: Option<u32>,
     written: &Node,
-) -> Option<ParsedDeployment> {
+) -> Option<DeploymentEntry> {
     let at = FieldPath::new(format!("deployments.{label}"), "deployment");
     let mut node = written.clone();
     short_forms::write_out(reader, &mut node, &at);
@@ -78,11 +79,11 @@ pub(crate) fn read_deployment(
         spec.name.clone_from(name);
     }
     apply_rules(reader, &spec, &at, &node);
-    let mut warnings = reader.take_warnings();
+    let mut warnings = Warnings::of(WarningKind::IgnoredField, reader.take_warnings());
     warnings.extend(ignored::warnings(&spec, written));
     spec.name = name?;
     spec.namespace = namespace?;
-    Some(ParsedDeployment { label: label.to_owned(), spec, registry_password: read.config.password, warnings })
+    Some(DeploymentEntry { label: label.to_owned(), spec, registry_password: read.config.password, warnings })
 }
 
 /// Applies the rules of `ring_types`, and adds the full path and the line to each violation.

@@ -1,10 +1,8 @@
 //! The fields of a deployment.
 
-use ring_types::image::StoredRef;
 use ring_types::ingress::MAX_ROUTES;
 use ring_types::spec_limits::{MAX_CONTAINER_ENTRIES, MAX_DEPENDENCIES, MAX_GPUS, MAX_REPLICAS, MAX_RETRIES};
 use ring_types::{ContainerOptions, Kind, Name, OnNodeLoss, Parallel, ProcessOptions, RuntimeKind, Specification};
-use serde_json::Value as Json;
 
 use super::build::BUILD;
 use super::client_only::{ClientOnly, ENV_FILES};
@@ -79,7 +77,7 @@ table! {
          `-n` or the context.", namespace;
     "image": TEXT, "required, except with `build` or `process`",
         "Image reference. `ring.internal/NAME:TAG` is an image that the cluster [stores](images.md#stored-images) for the \
-         namespace. The runtime `process` uses none.", image, write unless_default, since StoredImages if has_stored_image;
+         namespace. The runtime `process` uses none.", image, write unless_default;
     "build": Either(&[BUILD.shape(), PATH]), "none",
         "Only for the command line. With this field, `image` is the tag of the result in the local engine.", client_only;
     "runtime": Words(RuntimeKind::WORDS), "`docker`",
@@ -87,32 +85,32 @@ table! {
     "kind": Words(Kind::WORDS), "`worker`", "ring keeps a worker running. A job runs once.", kind;
     "replicas": Either(&[integer(0, MAX_REPLICAS), Words(&["all"])]), "1",
         "Number of instances. `all` runs one on each matching node. Jobs use `completions` instead.",
-        replicas, since EveryNode if is_on_every_node;
+        replicas;
     "command": Either(&[list(&[TEXT]), TEXT]), "the image's own",
         "A text is split at spaces outside of quotes. Shell operators, comments and line breaks are errors. Required by the \
          runtime `process`.", command, read read_command;
     "entrypoint": Either(&[list(&[TEXT]), TEXT]), "the image's own",
         "The program that receives `command` as its arguments. It also discards the command of the image. `[]` keeps it. \
-         Not for `process`.", entrypoint, read process::entrypoint, write process::write_entrypoint, since ProcessOptions;
-    "working_dir": ABSOLUTE_PATH, "the image's own", "", working_dir, since ProcessOptions;
+         Not for `process`.", entrypoint, read process::entrypoint, write process::write_entrypoint;
+    "working_dir": ABSOLUTE_PATH, "the image's own", "", working_dir;
     "user": TEXT.such_as(&["postgres", "1000:1000"]), "the image's own",
-        "User and optional group, as names or numbers. Not together with the ids in `config.user`.", user, since ProcessOptions;
+        "User and optional group, as names or numbers. Not together with the ids in `config.user`.", user;
     "hostname": TEXT, "the runtime's own",
         "The name that the instance sees. In the cluster network, it also acts as an alias. Not for `process`.",
-        hostname, since ProcessOptions;
+        hostname;
     "init": Boolean, "`false`",
-        "An init process forwards signals and reaps orphans. Not for `process`.", init, write unless_default, since ProcessOptions;
+        "An init process forwards signals and reaps orphans. Not for `process`.", init, write unless_default;
     "pid": pid::SHAPE, "`private`",
         "With `host`, the instance sees the processes of the node, as a `process` always does. Not for micro-VMs.",
-        host_pid, read pid::read, write pid::write, since ProcessOptions;
+        host_pid, read pid::read, write pid::write;
     "environment": ENVIRONMENT, "none", "Names cannot contain `=` or NUL. Numbers and booleans keep their spelling.", environment;
     "env_file": ENV_FILES, "none", "Only for the command line. Further variables; `environment` has priority.", client_only;
     "ports": list(&[PORT.shape(), TEXT.such_as(&["8080:80"])]), "none", "", ports;
-    "routes": list(&[ROUTE.shape()]).at_most(MAX_ROUTES), "none", "Only for workers.", routes, since Routes;
+    "routes": list(&[ROUTE.shape()]).at_most(MAX_ROUTES), "none", "Only for workers.", routes;
     "volumes": list(&[MOUNT.shape(), TEXT.such_as(&["/srv/app:/app:ro"])]), "none", "", volumes;
     "anonymous_volumes": anonymous_volumes::SHAPE, "`replace`",
         "Only for workers. With `keep`, anonymous volumes and those of the image survive updates.",
-        keep_anonymous, read anonymous_volumes::read, write anonymous_volumes::write, since KeepAnonymous;
+        keep_anonymous, read anonymous_volumes::read, write anonymous_volumes::write;
     "labels": LABELS, "none", "Also set on containers. `ring deployment list -l` filters by them.", labels;
     "resources": RESOURCES.shape(), "none", "", resources;
     "health_checks": list(&[HEALTH_CHECK.shape()]), "none", "", health_checks;
@@ -123,8 +121,8 @@ table! {
     "restart": Either(&[RESTART.shape(), Words(&["always", "unless-stopped", "no"])]), "no limit, with growing delays",
         "A job uses only the delays, between the attempts that `retries` allows.", restart;
     "update": UPDATE.shape(), "none",
-        "Only for workers. With this field, a worker also has rolling updates without health checks.", update, since UpdatePolicy;
-    "logs": LOGS.shape(), "archive and export", "", logs, write unless_default, since LogPolicy;
+        "Only for workers. With this field, a worker also has rolling updates without health checks.", update;
+    "logs": LOGS.shape(), "archive and export", "", logs, write unless_default;
     "timeout": DURATION, "none", "Only for jobs. ring stops a job after this time, and the job has failed.", timeout;
     "retries": integer(0, MAX_RETRIES), "0", "Only for jobs. Number of further attempts after a failure.", retries;
     "depends_on": list(&[DEPENDENCY.shape()]).at_most(MAX_DEPENDENCIES), "none",
@@ -132,80 +130,68 @@ table! {
     "on_node_loss": Words(OnNodeLoss::WORDS), "workers `reschedule`, jobs `fail`",
         "Reaction when a node or its runtime does not return within the grace period. A slot with data waits for its node. If \
          you write `reschedule` yourself, it starts elsewhere without its host folders and anonymous volumes.",
-        on_node_loss, since RescheduleWithData if moves_worker;
+        on_node_loss;
     "stop_grace": DURATION, "`10s`", "Time between the stop signal and SIGKILL.", stop_grace;
     "stop_signal": TEXT.such_as(&["SIGQUIT"]), "the image's own, or `SIGTERM`",
-        "Name or number of the signal that asks an instance to stop.", stop_signal, read process::stop_signal, since ProcessOptions;
+        "Name or number of the signal that asks an instance to stop.", stop_signal, read process::stop_signal;
     "stop_on_disconnect": DURATION, "none",
         "A disconnected node [stops its instances](nodes.md#stop-instances-on-disconnect) after this time. At least \
-         `10s`.", stop_on_disconnect, since StopOnDisconnect;
+         `10s`.", stop_on_disconnect;
     "schedule": Either(&[SCHEDULE.shape(), TEXT.such_as(&["30 2 * * *"])]), "none",
         "Only for jobs. ring creates a run at each scheduled time. The name of the job has at most 60 characters.",
-        schedule, since Schedules;
+        schedule;
     "completions": integer(1, Parallel::MAX_COMPLETIONS), "none",
         "Only for jobs. Number of indexes. Each instance gets `RING_INDEX`, from 0, and `RING_COMPLETIONS`.",
-        completions, since ParallelJobs;
+        completions;
     "parallelism": integer(1, Parallel::MAX_COMPLETIONS), "1",
-        "Maximum number of active indexes. Requires `completions`.", parallelism, since ParallelJobs;
+        "Maximum number of active indexes. Requires `completions`.", parallelism;
     "max_failed": integer(0, Parallel::MAX_COMPLETIONS), "no limit",
-        "No further index starts when more than this number have failed. Requires `completions`.", max_failed, since ParallelJobs;
+        "No further index starts when more than this number have failed. Requires `completions`.", max_failed;
     "concurrency": Either(&[CONCURRENCY.shape(), NAME]), "none",
-        "Only for jobs. The job waits for earlier jobs of its group.", concurrency, since ConcurrencyGroups;
+        "Only for jobs. The job waits for earlier jobs of its group.", concurrency;
     "gpus": Either(&[integer(0, MAX_GPUS), list(&[GPU_REQUEST.shape()])]), "0",
         "Number of GPUs that each instance uses exclusively.",
-        gpus, read container::gpus, write unless_default, since ContainerOptions;
+        gpus, read container::gpus, write unless_default;
     "devices": list(&[DEVICE.shape(), TEXT.such_as(&["/dev/fuse"])]).at_most(MAX_CONTAINER_ENTRIES), "none",
-        "", devices, since ContainerOptions;
+        "", devices;
     "cap_add": list(&[TEXT.such_as(&["NET_ADMIN", "ALL"])]).at_most(MAX_CONTAINER_ENTRIES), "none",
         "Additional capabilities. Lower case and the prefix `CAP_` are also valid.",
-        cap_add, read container::capabilities, since ContainerOptions;
+        cap_add, read container::capabilities;
     "cap_drop": list(&[TEXT.such_as(&["NET_RAW", "ALL"])]).at_most(MAX_CONTAINER_ENTRIES), "none",
-        "Removed capabilities.", cap_drop, read container::capabilities, since ContainerOptions;
+        "Removed capabilities.", cap_drop, read container::capabilities;
     "ulimits": map("name", &[LIMIT, ULIMIT.shape()]).at_most(MAX_CONTAINER_ENTRIES), "none",
         "Resource limits, such as `nofile`. A number sets the soft and the hard limit.",
-        ulimits, read container::ulimits, since ContainerOptions;
+        ulimits, read container::ulimits;
     "shm_size": SIZE.such_as(&["256Mi", "1gb"]), "the runtime's own",
         "Size of `/dev/shm`, from `64Ki` to `1024Ti`. All units are powers of 1024, as in Compose.",
-        shm_size, read container::shm_size, since ContainerOptions;
+        shm_size, read container::shm_size;
     "sysctls": Either(&[TEXT_MAP, list(&[ASSIGNMENT]).at_most(MAX_CONTAINER_ENTRIES)]), "none",
         "Kernel parameters of the container, such as `net.*`, `fs.mqueue.*` and `kernel.shm*`. Network mode `host` allows no \
-         `net.*`.", sysctls, read container::assignments, since ContainerOptions;
+         `net.*`.", sysctls, read container::assignments;
     "extra_hosts": Either(&[TEXT_MAP, list(&[HOST]).at_most(MAX_CONTAINER_ENTRIES)]), "none",
         "Entries for `/etc/hosts`. Each name has one IP address, or `host-gateway` for the node.",
-        extra_hosts, read container::extra_hosts, since ContainerOptions;
+        extra_hosts, read container::extra_hosts;
     "tmpfs": Either(&[TMPFS_MAP, list(&[TMPFS]).at_most(MAX_CONTAINER_ENTRIES), ABSOLUTE_PATH]), "none",
         "File systems in memory. Mount options can follow each absolute path.",
-        tmpfs, read container::tmpfs, write container::write_tmpfs, since ContainerOptions;
+        tmpfs, read container::tmpfs, write container::write_tmpfs;
     "read_only": Boolean, "`false`",
-        "The root file system is read-only.", read_only, write unless_default, since ContainerOptions;
+        "The root file system is read-only.", read_only, write unless_default;
     "group_add": list(&[TEXT]).at_most(MAX_CONTAINER_ENTRIES), "none",
-        "Additional groups of the user, as names or numbers.", group_add, since ProcessOptions;
+        "Additional groups of the user, as names or numbers.", group_add;
     "tty": Boolean, "`false`",
-        "The process gets a terminal, so all its output is standard output.", tty, write unless_default, since ProcessOptions;
+        "The process gets a terminal, so all its output is standard output.", tty, write unless_default;
     "stdin_open": Boolean, "`false`",
-        "Standard input stays open, for programs that exit at its end.", stdin_open, write unless_default, since ProcessOptions;
-    "pids_limit": integer(1, u32::MAX), "the runtime's own", "Maximum number of processes and threads.", pids_limit, since ProcessOptions;
+        "Standard input stays open, for programs that exit at its end.", stdin_open, write unless_default;
+    "pids_limit": integer(1, u32::MAX), "the runtime's own", "Maximum number of processes and threads.", pids_limit;
     "security_opt": list(&[TEXT.such_as(&["no-new-privileges"])]).at_most(MAX_CONTAINER_ENTRIES), "none",
         "Also `seccomp=unconfined`, `systempaths=unconfined`, `apparmor=PROFILE` and `label=VALUE`, which need the security \
-         level `privileged`.", security_opt, read process::security_options, since ProcessOptions;
+         level `privileged`.", security_opt, read process::security_options;
 }
 
 const TEXT_MAP: Shape = map("name", &[TEXT]).at_most(MAX_CONTAINER_ENTRIES);
 const HOST: Shape = TEXT.such_as(&["NAME=address", "NAME:address"]);
 const TMPFS_MAP: Shape = map("path", &[TEXT_OR_EMPTY]).at_most(MAX_CONTAINER_ENTRIES);
 const TMPFS: Shape = TEXT.such_as(&["/run:size=64m,mode=1777"]);
-
-fn has_stored_image(deployment: &Json) -> bool {
-    deployment["image"].as_str().and_then(StoredRef::parse).is_some() && deployment["runtime"] != RuntimeKind::Process.as_str()
-}
-
-fn is_on_every_node(deployment: &Json) -> bool {
-    deployment["replicas"] == "all"
-}
-
-fn moves_worker(deployment: &Json) -> bool {
-    deployment["kind"] == Kind::Worker.as_str() && deployment["on_node_loss"] == OnNodeLoss::Reschedule.as_str()
-}
 
 impl DeploymentFields {
     /// The fields before any is read. `spec` provides the defaults.

@@ -29,13 +29,13 @@ table! {
     "Health check",
     "Each type has its own field: `port`, `url` or `command`. The other two are not allowed. The type `image` uses \
      the `HEALTHCHECK` of the image, whose times and retries are its defaults.";
-    "type": Words(&["tcp", "http", "command", "image"]), REQUIRED, "", kind, since ImageChecks if is_of_image;
+    "type": Words(&["tcp", "http", "command", "image"]), REQUIRED, "", kind;
     "port": PORT_NUMBER, "required by its type", "For `tcp`. A connection to this port has to succeed.", port;
     "url": URL, "required by its type",
         "For `http`. The reply needs a 2xx status; redirects are not followed. `localhost` means the instance.", url;
     "command": Either(&[TEXT, list(&[TEXT])]), "required by its type",
         "For `command`. It runs in the instance and has to return 0. A text needs `sh`, and a list runs without a shell.",
-        command, since ExecChecks if has_list;
+        command;
     "interval": DURATION, "`10s`", "Time between two probes.", interval, write unless_default;
     "timeout": DURATION, "`5s`", "Maximum time of a probe.", timeout, write unless_default;
     "threshold": integer(1, u32::MAX), "3", "Number of failures in a row after which the check has failed.",
@@ -47,15 +47,7 @@ table! {
     "start_interval": DURATION, "none",
         "Time between probes within `start_period`, until one passes. It selects the \
          [timing of Compose](health-checks.md#timing-of-compose).",
-        start_interval, since StartInterval;
-}
-
-fn is_of_image(check: &Json) -> bool {
-    check["type"] == CheckType::Image.name()
-}
-
-fn has_list(check: &Json) -> bool {
-    check["command"].is_array()
+        start_interval;
 }
 
 enum Command {

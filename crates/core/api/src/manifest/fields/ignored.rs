@@ -1,14 +1,15 @@
 //! Warnings about fields that have no effect beside the other fields of their deployment.
 //!
-//! Earlier releases accept these fields, so they are no errors. They also stay in the specification, because a changed
+//! Existing manifests have these fields, so they are no errors. They also stay in the specification, because a changed
 //! specification would replace the instances.
 
 use ring_types::{ImageConfig, Kind, PullPolicy, RestartPolicy, RuntimeKind, Schedule, Specification};
 
 use crate::manifest::syntax::{Node, Value};
+use crate::model::{WarningKind, Warnings};
 
 /// `written` is the deployment with its short forms.
-pub(super) fn warnings(spec: &Specification, written: &Node) -> Vec<String> {
+pub(super) fn warnings(spec: &Specification, written: &Node) -> Warnings {
     let mut found = Vec::new();
     runtime(spec, &mut found);
     restart(spec, written, &mut found);
@@ -17,8 +18,9 @@ pub(super) fn warnings(spec: &Specification, written: &Node) -> Vec<String> {
         let (replicas, min, max) = (spec.replicas, bounds.min, bounds.max);
         found.push(format!("autoscale keeps {min} to {max} instances, so replicas: {replicas} is ignored: remove replicas"));
     }
-    found.extend(spec.schedule.iter().flat_map(Schedule::step_warnings));
-    found
+    let mut warnings = Warnings::of(WarningKind::IgnoredField, found);
+    warnings.add(WarningKind::ScheduleStep, spec.schedule.iter().flat_map(Schedule::step_warnings));
+    warnings
 }
 
 fn runtime(spec: &Specification, found: &mut Vec<String>) {

@@ -21,7 +21,7 @@ table! {
     "The texts `always` and `unless-stopped` mean the defaults. `no` means `max: 0`.";
     "on": Words(RestartOn::WORDS), "`always`",
         "Only for workers. The exits after which a replica starts again. With `failure` and `never`, exit code 0 completes it. \
-         ring still replaces an instance that a drain or the failure of a host has ended.", on, write unless_default, since RestartOn;
+         ring still replaces an instance that a drain or the failure of a host has ended.", on, write unless_default;
     "max": integer(0, RestartPolicy::UNLIMITED), "no limit",
         "Only for workers. Maximum number of restarts of one replica without a healthy period. Then it stays stopped.", max;
     "backoff": DURATION, "`1s`", "First delay. It doubles with each restart.", backoff;
@@ -46,7 +46,7 @@ table! {
         "The update fails if no further instance becomes ready within this time plus `start_period`.", deadline;
     "stop_delay": DURATION, "until it has no clients, up to `2s`",
         "Fixed time between the removal of an instance from routes and names, and its SIGTERM. At most `5m`.", stop_delay;
-    "canary": CANARY.shape(), "none", "The update continues only after a trial of the new version.", canary, since Canaries;
+    "canary": CANARY.shape(), "none", "The update continues only after a trial of the new version.", canary;
 }
 
 impl FromNode for UpdatePolicy {
@@ -61,15 +61,7 @@ table! {
     "condition": Words(Prerequisite::WORDS), "`completed`",
         "Required state: a completed job, a ready instance, a started process that need not be ready, or a worker whose newest \
          version has replaced all others.",
-        condition, since StartedCondition if is_started, since DeployedCondition if is_deployed;
-}
-
-fn is_started(dependency: &serde_json::Value) -> bool {
-    dependency["condition"] == Prerequisite::Started.as_str()
-}
-
-fn is_deployed(dependency: &serde_json::Value) -> bool {
-    dependency["condition"] == Prerequisite::Deployed.as_str()
+        condition;
 }
 
 impl FromNode for DependencySpec {

@@ -68,22 +68,22 @@ table! {
     "permission": Words(Permission::WORDS), "`rw`", "`config` and `secret` are always read-only.", permission;
     "on_change": Words(&["ignore", "rollout"]), "`ignore`",
         "Only for `config`. `rollout` restarts the deployment when the config changes.",
-        on_change, read read_on_change, write write_on_change, since RolloutOnChange;
+        on_change, read read_on_change, write write_on_change;
     "shared": Boolean, "`false`",
         "For `bind`: all nodes share this folder, and several versions may write to it. Otherwise a slot with a writable \
          folder stays on its node, and an update stops its old instance first. For a named `volume`: several replicas may \
-         write to it.", shared, write unless_default, since SharedMounts;
+         write to it.", shared, write unless_default;
     "per_replica": Boolean, "`false`",
         "Only for a named local `volume` of a worker. Slot N mounts its own volume `SOURCE-N`, and has the host name `NAME-N`.",
-        per_replica, write unless_default, since ReplicaVolumes;
-    "backup": BACKUP.shape(), "none", "Only for a named local `volume`. A change replaces no instance.", backup, since Backups;
-    "mode": FILE_MODE, "readable for all users", "Only for `config` and `secret`. The permissions of the file.", mode, since FileModes;
+        per_replica, write unless_default;
+    "backup": BACKUP.shape(), "none", "Only for a named local `volume`. A change replaces no instance.", backup;
+    "mode": FILE_MODE, "readable for all users", "Only for `config` and `secret`. The permissions of the file.", mode;
     "upload": Either(&[UPLOAD.shape(), PATH]), "none",
         "Only for a local `volume`, which gets these files of the client. Without `source`, the mount must be read-only, and \
-         any node can run it.", upload, since Uploads;
+         any node can run it.", upload;
     "create": Boolean, "`false`",
         "Only for `bind`, and not with the runtime `process`. The node creates a missing folder, unless the slot has already used it.",
-        create, write unless_default, since CreatedFolders;
+        create, write unless_default;
 }
 
 impl FromNode for MountSpec {

@@ -47,14 +47,14 @@ table! {
         "`host` uses the network of the node. It allows no `ports` and only one replica, or `replicas: all`.", mode;
     "allow_from": list(&[TEXT.such_as(&["shop", "*"])]).at_most(MAX_ALLOW_FROM), "none",
         "Other namespaces that may connect through the cluster network. `\"*\"` allows all. Not with mode `host`.",
-        allow_from, since AllowFrom;
+        allow_from;
     "aliases": list(&[TEXT]).at_most(MAX_ALIASES), "none",
-        "More host names of the deployment, inside its namespace. Not with mode `host`.", aliases, since Aliases;
+        "More host names of the deployment, inside its namespace. Not with mode `host`.", aliases;
     "resolve": resolve::SHAPE, "`ready`",
         "The names answer with the ready instances, or with a [stable address](network.md#stable-names).",
-        stable_name, read resolve::read, write resolve::write, since StableNames;
+        stable_name, read resolve::read, write resolve::write;
     "round_robin": Boolean, "`false`", "A stable name answers with the addresses of all instances, ready or not.",
-        round_robin, write unless_default, since RoundRobin;
+        round_robin, write unless_default;
 }
 
 impl FromNode for NetworkFields {

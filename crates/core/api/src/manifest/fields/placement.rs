@@ -93,7 +93,7 @@ table! {
         "Maximum number of instances on one node. Both versions of a rolling update count.", max_per_node;
     "group": NAME, "none",
         "Deployments of a namespace with the same group run on one node, for example to share a host folder.",
-        group, since NodeGroups;
+        group;
 }
 
 impl FromNode for PlacementFields {

@@ -25,7 +25,7 @@ table! {
         "With `rollback`, the leader returns to the last successful release when a job, an update or a canary fails.", on_failure;
     "watch": DURATION, "`1m`",
         "Only with `rollback`. A changed worker that crashes or fails a health check within this time after the success also \
-         causes the rollback. `0s` turns this off.", watch, since WatchedReleases;
+         causes the rollback. `0s` turns this off.", watch;
 }
 
 impl FromNode for ReleasePolicy {

@@ -5,19 +5,19 @@ use super::{
     backup, build, config, container, deployment, deployment_table, environment, health_check, image, job, lifecycle, logs,
     mount, network, placement, release, route, route_rules, secret_values, upload,
 };
-use crate::manifest::entries::ParsedManifest;
+use crate::manifest::entries::Manifest;
 use crate::manifest::syntax::MAX_DEPLOYMENTS;
 use crate::manifest::table::Shape::{Either, Nothing};
 use crate::manifest::table::shape::{NAME, TEXT, map};
 use crate::manifest::table::{Layout, Section, table};
 
 table! {
-    input MANIFEST: (ParsedManifest, ClientOnly) = (ParsedManifest { release, namespaces, configs, secret_values, deployments }, client_only),
+    input MANIFEST: (Manifest, ClientOnly) = (Manifest { release, namespaces, configs, secret_values, deployments }, client_only),
     "Manifest",
     "The keys of the maps are labels for the reader. An object is identified by its namespace and name. A single deployment \
      without `deployments:` is also valid. Several YAML documents are merged. In the manifest, namespaces, configs and \
      deployments, fields that start with `x-` are ignored.";
-    "release": Either(&[release::RELEASE.shape(), NAME]), "none", "Each apply becomes an entry in a history.", release, since Releases;
+    "release": Either(&[release::RELEASE.shape(), NAME]), "none", "Each apply becomes an entry in a history.", release;
     "env_file": ENV_FILES, "none",
         "Only for the command line. Values for the variables of this file; the environment and `-e` have priority.", client_only;
     "namespaces": map("label", &[config::NAMESPACE.shape(), Nothing]), "none",
@@ -27,7 +27,7 @@ table! {
     "secrets": map("label", &[SECRET.shape()]), "none", "Only for the command line.", client_only;
     "secret_values": map("NAMESPACE/NAME", &[TEXT]), "none",
         "Only for the REST API. The values of secrets in base64; `ring apply` fills it from `secrets`.",
-        secret_values, read secret_values::read, since SecretsInApply;
+        secret_values, read secret_values::read;
     "deployments": map("label", &[deployment_table::DEPLOYMENT.shape()]).at_most(MAX_DEPLOYMENTS), "none",
         "Workers and jobs.", deployments, read deployment::deployments;
 }

@@ -13,7 +13,6 @@ use crate::manifest::syntax::{Node, truncate};
 use crate::manifest::table::Shape::{Boolean, Words};
 use crate::manifest::table::shape::{ABSOLUTE_PATH, DURATION, NAME, NETWORK, PORT_NUMBER, TEXT, URL, list, map};
 use crate::manifest::table::{FieldPath, Fields, FromNode, Reader, ToJson, table, unless_default};
-use crate::model::RouteSpec;
 
 /// Longer hosts and URLs are invalid, so they need no conversion to ASCII.
 const MAX_INTERNATIONAL: usize = 2048;
@@ -66,7 +65,7 @@ table! {
     "port": PORT_NUMBER, "required, except with `redirect`", "Port of the instances. It needs no entry in `ports`.", port;
     "protocol": Words(PROTOCOLS), "`http`",
         "Protocol of the instances. `h2c` and `grpc` both mean HTTP/2 without TLS, and `h2` and `grpcs` with TLS. Clients get \
-         HTTPS with each of them except `tcp`.", protocol, since InstanceTls if has_instance_tls;
+         HTTPS with each of them except `tcp`.", protocol;
     "listen": PORT_NUMBER, "required for `tcp`",
         "Port of the ingress nodes; by default from 1024. Not 80, 443 or 3029 to 3031.", listen;
     "tls": Boolean, "`true`", "The host gets a certificate. Without `certificate`, ring orders it from the ACME service.", tls;
@@ -78,42 +77,42 @@ table! {
         "Connections start with a header of the PROXY protocol, version 2. Only for `tcp`.", proxy_protocol;
     "timeout": DURATION, "`5m`",
         "Maximum time between the end of a request and the start of its response. At most `24h`.", timeout;
-    "instance_tls": INSTANCE_TLS.shape(), "none", "Only for `https`, `h2` and `grpcs`.", instance_tls, since InstanceTls;
+    "instance_tls": INSTANCE_TLS.shape(), "none", "Only for `https`, `h2` and `grpcs`.", instance_tls;
     "allow": list(&[NETWORK]).at_most(RouteRules::MAX_NETWORKS), "all clients",
-        "Clients with other addresses get status 403. See [rules](ingress.md#rules).", allow, since RouteRules;
-    "basic_auth": NAME, "none", "Secret with lines `USER:PASSWORD`. Other requests get status 401.", basic_auth, since RouteRules;
-    "rate_limit": RATE_LIMIT.shape(), "none", "Further requests of a client get status 429.", rate_limit, since RouteRules;
-    "compress": Boolean, "`false`", "Compresses text with gzip.", compress, write unless_default, since RouteRules;
+        "Clients with other addresses get status 403. See [rules](ingress.md#rules).", allow;
+    "basic_auth": NAME, "none", "Secret with lines `USER:PASSWORD`. Other requests get status 401.", basic_auth;
+    "rate_limit": RATE_LIMIT.shape(), "none", "Further requests of a client get status 429.", rate_limit;
+    "compress": Boolean, "`false`", "Compresses text with gzip.", compress, write unless_default;
     "response_headers": map("header", &[TEXT]).at_most(RouteRules::MAX_HEADERS), "none",
         "Replaces these headers in each response. An empty text removes the header.",
-        response_headers, read read_headers, since RouteRules;
+        response_headers, read read_headers;
     "unavailable_page": TEXT.such_as(&["<h1>Back soon</h1>"]), "a line of text",
-        "HTML for status 503 while the route has no ready instance. At most 32 KiB.", unavailable_page, since UnavailablePage;
-}
-
-fn has_instance_tls(route: &Json) -> bool {
-    matches!(route["protocol"].as_str(), Some("https" | "h2" | "grpcs"))
+        "HTML for status 503 while the route has no ready instance. At most 32 KiB.", unavailable_page;
 }
 
 impl ToJson for RouteDefinition {
     fn to_json(&self) -> Json {
-        let released = RouteSpec::from(&self.clone().into());
-        let RouteRules { allow, basic_auth, rate_limit, compress, response_headers, unavailable_page } = self.rules.clone();
-        let protocol = WrittenProtocol { base: self.protocol, with_tls: self.instance_tls.is_some() };
+        let default = Self::default();
+        // The patterns have no `..`, so that a new field of a route does not compile without its place here.
+        let Self {
+            host, path, port, protocol, listen, tls, https_redirect, redirect, strip_path, proxy_protocol, timeout, rules, instance_tls,
+        } = self.clone();
+        let RouteRules { allow, basic_auth, rate_limit, compress, response_headers, unavailable_page } = rules;
+        let written = WrittenProtocol { base: protocol, with_tls: instance_tls.is_some() };
         let fields = RouteFields {
-            host: released.host,
-            path: released.path,
-            port: released.port,
-            protocol: (released.protocol.is_some() || protocol.with_tls).then_some(protocol),
-            listen: released.listen,
-            tls: released.tls,
-            certificate: released.certificate,
-            https_redirect: released.https_redirect,
-            redirect: released.redirect,
-            strip_path: released.strip_path,
-            proxy_protocol: released.proxy_protocol,
-            timeout: released.timeout,
-            instance_tls: self.instance_tls.clone(),
+            host: (!host.is_empty()).then_some(host),
+            path: (path != default.path).then_some(path),
+            port: (port != 0).then_some(port),
+            protocol: (protocol != default.protocol || written.with_tls).then_some(written),
+            listen,
+            tls: (tls == RouteTls::Off && protocol != RouteProtocol::Tcp).then_some(false),
+            certificate: if let RouteTls::Secret(name) = tls { Some(name) } else { None },
+            https_redirect: (!https_redirect).then_some(false),
+            redirect,
+            strip_path: strip_path.then_some(true),
+            proxy_protocol: proxy_protocol.then_some(true),
+            timeout: (timeout != default.timeout).then_some(timeout),
+            instance_tls,
             allow,
             basic_auth,
             rate_limit,

@@ -116,11 +116,11 @@ fn drop_extensions(document: &mut Node) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::manifest::ParsedManifest;
+    use crate::manifest::Manifest;
 
     fn names(text: &str) -> Result<Vec<String>, String> {
         let tree = Node::from_yaml(text).map_err(|error| error.to_string())?;
-        let manifest = ParsedManifest::from_tree(&tree).map_err(|error| format!("{error:?}"))?;
+        let manifest = Manifest::from_tree(&tree).map_err(|error| format!("{error:?}"))?;
         Ok(manifest.deployments.iter().map(|d| format!("{}/{}", d.spec.namespace, d.spec.name)).collect())
     }
 
@@ -154,7 +154,7 @@ mod tests {
         assert_eq!(names(text).unwrap(), ["n/a"]);
         assert_eq!(names("x-note: 1\nname: a\nnamespace: n\nimage: x\n").unwrap(), ["n/a"]);
         let sent = Node::from_yaml(text).unwrap().to_json().to_string();
-        assert!(!sent.contains("x-"), "servers of earlier releases reject extension fields: {sent}");
+        assert!(!sent.contains("x-"), "a request has no extension fields: {sent}");
         let labels = Node::from_yaml("deployments: {a: {labels: {x-own: '1'}}}").unwrap().to_json().to_string();
         assert!(labels.contains("x-own"), "{labels}");
     }

@@ -11,6 +11,12 @@ pub enum ManifestError {
         /// The problem and its position.
         message: String,
     },
+    /// The text is a file of another program, such as Kubernetes.
+    #[error("{message}")]
+    Foreign {
+        /// The kind of the file, and how to convert it.
+        message: String,
+    },
     /// The manifest violates validation rules.
     #[error("the manifest has {} violation(s)", .0.len())]
     Invalid(Vec<Violation>),

@@ -42,12 +42,12 @@ pub(crate) fn explain_tree(tree: &Node) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::manifest::{ManifestError, ParsedManifest};
+    use crate::manifest::{ManifestError, Manifest};
 
     fn explained(text: &str) -> String {
-        let read = Node::from_yaml(text).and_then(|tree| ParsedManifest::from_tree(&tree));
+        let read = Node::from_yaml(text).and_then(|tree| Manifest::from_tree(&tree));
         match read {
-            Err(ManifestError::Syntax { message }) => message,
+            Err(ManifestError::Foreign { message }) => message,
             other => panic!("{text}: {other:?}"),
         }
     }

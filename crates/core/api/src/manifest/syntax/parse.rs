@@ -47,7 +47,10 @@ pub(super) fn yaml_documents<F: MapKeys>(text: &str) -> Result<(Cow<'_, str>, Ve
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     // YAML treats a single CR as a line end. The searches for the cause of an error must count the same lines.
     let text = with_lf(text);
-    if let Some(problem) = foreign::explain_text(&text).or_else(|| find_json_comment(&text)) {
+    if let Some(message) = foreign::explain_text(&text) {
+        return Err(ManifestError::Foreign { message });
+    }
+    if let Some(problem) = find_json_comment(&text) {
         return Err(syntax_error(&problem));
     }
     let options = serde_yaml::options! {

@@ -65,7 +65,7 @@ pub(crate) fn present<'a>(fields: impl IntoIterator<Item = (&'a str, Json)>) -> 
 ///
 /// ```text
 /// PORT: Port = Port { published, .. }, "Title", "Description";
-/// "published": SHAPE, "default", "Description", published, read FUNCTION, write FUNCTION, since FEATURE if FUNCTION;
+/// "published": SHAPE, "default", "Description", published, read FUNCTION, write FUNCTION;
 /// ```
 ///
 /// The pattern binds the places of the values, and each row names one of them. Write the pattern without `..`: then a new field of
@@ -77,7 +77,7 @@ macro_rules! table {
     (@or [$given:expr] $default:expr) => { $given };
     (input $table:ident: $type:ty = $pattern:pat, $title:literal, $about:literal; $(
         $name:literal: $shape:expr, $default:expr, $text:literal, $place:ident
-        $(, read $read:path)? $(, write $write:path)? $(, since $feature:ident $(if $condition:path)?)*;
+        $(, read $read:path)? $(, write $write:path)?;
     )*) => {
         pub(crate) const $table: $crate::manifest::table::Table<$type> = {
             use $crate::manifest::syntax::Node;
@@ -112,7 +112,6 @@ macro_rules! table {
                         const SHAPE: t::Shape = $shape;
                         SHAPE
                     },
-                    features: &[$((ring_types::Feature::$feature, table!(@or [$(Some($condition))?] None))),*],
                 }),*],
             };
             t::Table { layout: &LAYOUT, set }
@@ -120,7 +119,7 @@ macro_rules! table {
     };
     (@write $table:ident: $type:ty = $pattern:pat, $title:literal, $about:literal; $(
         $name:literal: $shape:expr, $default:expr, $text:literal, $place:ident
-        $(, read $read:path)? $(, write $write:path)? $(, since $feature:ident $(if $condition:path)?)*;
+        $(, read $read:path)? $(, write $write:path)?;
     )*) => {
         impl $crate::manifest::table::ToJson for $type {
             fn to_json(&self) -> serde_json::Value {

@@ -1,7 +1,6 @@
 //! The types and ranges of manifest values.
 
-use ring_types::{Cpu, ErrorRate, Feature, Memory, Name, Span};
-use serde_json::Value as Json;
+use ring_types::{Cpu, ErrorRate, Memory, Name, Span};
 
 use super::section::{Field, Section};
 
@@ -45,12 +44,7 @@ pub(crate) struct Layout {
 /// The typed part of a field.
 pub(crate) struct Row {
     pub(crate) shape: Shape,
-    /// The cluster needs these features if the written deployment contains the field.
-    pub(crate) features: &'static [(Feature, Option<AppliesTo>)],
 }
-
-/// Limits a feature to some values. It receives the map that contains the field.
-pub(crate) type AppliesTo = fn(&Json) -> bool;
 
 impl Layout {
     pub(crate) fn fields(&self) -> impl Iterator<Item = (&'static Field, &'static Row)> {

@@ -98,7 +98,7 @@ impl Interpolator<'_> {
         }
     }
 
-    /// Earlier releases accept any value of `interpolate`, so a wrong one is only a warning.
+    /// A wrong value of `interpolate` is only a warning, because existing manifests have such values.
     fn check_switch(&mut self, entry: &Entry, path: &[String]) {
         if entry.value.value != Value::Null && entry.value.as_bool().is_none() {
             let (config, line) = (join_path(path), entry.line);

@@ -12,7 +12,7 @@ pub struct EnvFileError {
     pub message: String,
 }
 
-/// Both are released, and each gives some lines another value.
+/// Both are documented, and each gives some lines another value.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Dialect {
     /// Of `--env-file` for a manifest.

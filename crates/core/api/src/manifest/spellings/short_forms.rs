@@ -1,5 +1,4 @@
-//! Short forms of fields, such as `8080:80` for a port. They are converted to their long form before a deployment is read, and
-//! before it is sent, because servers of earlier releases accept only the long form.
+//! Short forms of fields, such as `8080:80` for a port. They are converted to their long form before a deployment is read.
 
 use std::collections::BTreeSet;
 
@@ -34,7 +33,7 @@ pub(crate) fn write_out(reader: &mut Reader, deployment: &mut Node, at: &FieldPa
     }
 }
 
-/// A leader of an earlier release evaluates the stored expression too, so it must contain no open step.
+/// Stored schedules have no open step. Another spelling would be a change, and replace the job.
 fn write_out_cron(schedule: &mut Node) {
     if let Some(cron) = schedule.get_mut("cron") {
         write_out_cron(cron);

@@ -100,10 +100,10 @@ fn is_whole_number(node: &Node) -> bool {
 mod tests {
     use ring_types::{RestartPolicy, Span};
 
-    use crate::manifest::{ManifestError, Node, ParsedManifest};
+    use crate::manifest::{ManifestError, Node, Manifest};
 
-    fn read(fields: &str) -> Result<ParsedManifest, ManifestError> {
-        ParsedManifest::from_tree(
+    fn read(fields: &str) -> Result<Manifest, ManifestError> {
+        Manifest::from_tree(
             &Node::from_yaml(&format!("deployments:\n  a:\n    name: a\n    namespace: n\n    image: x\n{fields}")).unwrap(),
         )
     }
