@@ -30,7 +30,6 @@ mod passwords;
 mod platform;
 pub mod push;
 mod reference;
-mod released;
 mod resolve;
 mod rows;
 mod signals;

@@ -32,8 +32,6 @@ impl CliError {
             Self::NotFound { kind, .. } => return list_command(kind).map(|list| format!("list all {kind}s with: ring {list}")),
             Self::Failed { hint, .. } | Self::WaitFailed { hint, .. } => return hint.clone(),
             Self::PartialFailure { failures, .. } => return failures.iter().find_map(Self::next_step),
-            // The message for a file of another program names the next step.
-            Self::Syntax { message, .. } if message.starts_with("this file is ") => return None,
             Self::Syntax { file, .. } | Self::Invalid { file, .. } => return Some(manifest_step(file)),
             Self::Read { source, .. } => return Some(read_step(source).to_owned()),
             Self::SecretKey(error) => return Some(secret_key_step(error).to_owned()),
@@ -154,13 +152,6 @@ fn problem_step(problem: &Problem) -> String {
         ErrorCode::Unauthenticated => "log in with: ring login, or set RING_TOKEN".to_owned(),
         ErrorCode::NoQuorum => "start the missing control nodes; `ring status` names them".to_owned(),
         ErrorCode::RequestInvalid => "correct these fields, then run the command again".to_owned(),
-        // All cluster versions have this text, and no separate code.
-        ErrorCode::ObjectConflict if problem.detail.ends_with("use force to delete it") => {
-            "to delete it anyway, add --force to this command".to_owned()
-        }
-        ErrorCode::ObjectConflict if problem.detail.ends_with("one of the two routes") => {
-            "to move the route, change both workers in one manifest; to rename a worker of a release, add --prune".to_owned()
-        }
         ErrorCode::ObjectConflict | ErrorCode::ObjectForbidden => {
             "change the object that the message names, then run the command again".to_owned()
         }
@@ -259,9 +250,4 @@ mod tests {
         assert!(manifest_step("standard input").ends_with("--offline FILE"));
     }
 
-    #[test]
-    fn an_object_in_use_has_the_option_that_deletes_it() {
-        let in_use = Problem::new(ErrorCode::ObjectConflict, "config 'a/b' is used by deployment 'c'; use force to delete it");
-        assert!(step_of(in_use).contains("--force"));
-    }
 }

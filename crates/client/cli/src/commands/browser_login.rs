@@ -20,7 +20,6 @@ use url::{Host, Url};
 
 use super::browser;
 use crate::error::{CliError, Exit, io_message};
-use crate::job_login::explain_old_release;
 use crate::output::{print_note, print_warning};
 use crate::terminal::read_input;
 
@@ -65,7 +64,7 @@ impl Redirect {
 
 pub(super) async fn log_in(client: &Client, rule: &Name, args: &BrowserArgs) -> Result<LoginReply, CliError> {
     let (listener, callback) = listen(args.callback.clone()).await?;
-    let started = client.start_oidc_login(rule.as_str(), callback.as_str()).await.map_err(explain_old_release)?;
+    let started = client.start_oidc_login(rule.as_str(), callback.as_str()).await?;
     // The opener of the system would also start programs for other schemes.
     let page = Url::parse(&started.url).ok().filter(|url| matches!(url.scheme(), "https" | "http"));
     let page =

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
 use ring_api::model::{ClusterStatus, CreateJoinToken, JoinRole, Member, MemberRole, NodeDetails, NodeProblem, OpenProblem};
-use ring_types::{MemberId, Span};
+use ring_types::{MemberId, Span, DataFormat};
 use serde::Serialize;
 
 use super::audit::AuditArgs;
@@ -116,7 +116,7 @@ pub(crate) struct Revoke {
 pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<Reply, CliError> {
     let client = context.client()?;
     match command {
-        ClusterCommand::Snapshot(SnapshotCommand::Save(args)) => snapshot::save(&client, &args).await,
+        ClusterCommand::Snapshot(SnapshotCommand::Save(args)) => snapshot::save(&client.any_format(), &args).await,
         ClusterCommand::Init(_) | ClusterCommand::Join(_) | ClusterCommand::Recover(_) | ClusterCommand::Snapshot(_) => {
             Err(CliError::Usage("this command needs a build of ring with the feature 'node'".to_owned()))
         }
@@ -155,6 +155,8 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<Re
 
 /// `check` turns a critical problem into exit code 1.
 pub(crate) async fn status(client: &Client, format: Format, namespace: Option<&str>, check: bool) -> Result<Reply, CliError> {
+    // The status shows the way out of different formats.
+    let client = &client.any_format();
     let status = match client.cluster().await {
         // A token for one namespace cannot read the cluster, but its own problems.
         Err(error) if error.status() == Some(403) && !format.is_for_programs() => {
@@ -165,15 +167,15 @@ pub(crate) async fn status(client: &Client, format: Format, namespace: Option<&s
         status => status?,
     };
     let client = client.clone().with_patience(single_attempt(PROBLEMS_TIMEOUT));
-    // The status also has to appear without a quorum, from an older control node, and for users who may not read problems.
+    // The status also has to appear without a quorum, and for users who may not read problems.
     let (problems, unread_problems) = match if status.quorum { Some(client.problems(namespace).await) } else { None } {
-        Some(Err(error)) if check => return Err(super::past::or_too_old(error)),
+        Some(Err(error)) if check => return Err(error.into()),
         Some(Err(error)) => (None, error.retryable().then(|| format!("cannot read the problems: {error}"))),
         Some(Ok(problems)) => (Some(problems), None),
         None => (None, None),
     };
     let is_critical = problems.as_ref().is_none_or(|all| all.iter().any(|one| one.critical));
-    // Programs read the separate lists of earlier releases.
+    // The JSON has the separate lists too.
     let (nodes, (backup_problems, unread_backups), images) = if status.quorum && (problems.is_none() || format.is_for_programs())
     {
         tokio::join!(client.nodes_with_details(), backup_problems(&client), client.images(None))
@@ -188,8 +190,10 @@ pub(crate) async fn status(client: &Client, format: Format, namespace: Option<&s
     let unread_images =
         images.as_ref().err().filter(|error| error.retryable()).map(|error| format!("cannot read the stored images: {error}"));
     let image_problems = missing_lines(&images.unwrap_or_default());
+    let other_format = format_warning(&status);
     Ok(Reply::view(StatusView { status, problems, nodes: nodes.unwrap_or_default(), backup_problems, image_problems }, format)
         .exit(u8::from(check && is_critical))
+        .warn(other_format)
         .warn(unread_problems)
         .warn(unread)
         .warn(unread_backups)
@@ -255,19 +259,9 @@ async fn token(client: &Client, command: TokenCommand) -> Result<Reply, CliError
     }
 }
 
-/// Creates a token for the replacement of a node. An older control node ignores the node and creates a token for new ones.
-pub(super) async fn replacement_token(
-    client: &Client,
-    node: &str,
-    request: &CreateJoinToken,
-) -> Result<ring_api::model::JoinToken, CliError> {
-    let created = client.create_replacement_token(node, request).await?.object;
-    if created.join_command.as_ref().is_some_and(|command| command.contains(" --replace ")) {
-        return Ok(created);
-    }
-    client.revoke_join_token(created.id).await?;
-    let hint = Some("install this release on every control node".to_owned());
-    Err(CliError::Failed { message: "--replace: the control node does not support it".to_owned(), details: Vec::new(), hint })
+/// Creates a token for the replacement of a node.
+pub(super) async fn replacement_token(client: &Client, node: &str, request: &CreateJoinToken) -> Result<ring_api::model::JoinToken, CliError> {
+    Ok(client.create_replacement_token(node, request).await?.object)
 }
 
 /// The command that installs this release on a new host and joins the cluster. Only programs of a release know its address.
@@ -276,15 +270,20 @@ fn install_command(join_command: &str) -> Option<String> {
     Some(format!("curl -fsSL {url}/install.sh | sudo sh -s -- {arguments}"))
 }
 
-/// Describes the progress of an upgrade.
-fn describe_level(status: &ClusterStatus) -> String {
-    let (now, then) = (status.level, status.level_of_release);
-    match status.lagging.as_slice() {
-        [] => format!(
-            "{now}; all control nodes support {then}, so it rises soon unless server.upgrade.hold is set, or `ring host upgrade` has not finished"
-        ),
-        names => format!("{now}; {then} needs an upgrade of {}", names.join(", ")),
+/// The remedy if this program has another data format than the control node that answers.
+fn format_warning(status: &ClusterStatus) -> Option<String> {
+    let format = DataFormat::of(status.level_of_release);
+    if format == DataFormat::CURRENT {
+        return None;
     }
+    let problem = ring_api::format::mismatch(Some(DataFormat::CURRENT), Some(format));
+    Some(format!("{}, so other commands fail\nhint: {}", problem.detail, problem.hint.unwrap_or_default()))
+}
+
+/// The control nodes with another data format.
+fn describe_lagging(status: &ClusterStatus) -> Option<String> {
+    let names = status.lagging.join(", ");
+    (!names.is_empty()).then(|| format!("{}, but not on {names}; run: ring host upgrade", status.level))
 }
 
 /// The view of `ring cluster status`, for tests.
@@ -347,7 +346,6 @@ impl View for StatusView {
             ("state digest", status.state_digest.clone()),
         ];
         let authority = (!status.authority.is_empty()).then(|| ("authority", status.authority.clone()));
-        let level = (status.level < status.level_of_release).then(|| describe_level(status));
         let mut lines: Vec<_> = self.problems.iter().map(|all| problem_list(all) + "\n").collect();
         lines.extend(facts.iter().chain(&authority).map(|(what, value)| format!("{what:<12}  {value}")));
         let rotation = status
@@ -355,7 +353,7 @@ impl View for StatusView {
             .iter()
             .map(|rotation| format!("{:<12}  {}", "rotation", authority::describe_rotation(rotation)));
         lines.extend(rotation);
-        lines.extend(level.map(|level| format!("{:<12}  {level}", "level")));
+        lines.extend(describe_lagging(status).map(|text| format!("{:<12}  {text}", "data format")));
         lines.extend(voter_warning(&status.members).map(|advice| format!("{:<12}  {advice}", "votes")));
         lines.extend(self.nodes.iter().flat_map(problem_lines).map(|line| format!("{:<12}  {line}", "problem")));
         lines.extend(self.backup_problems.iter().chain(&self.image_problems).map(|line| format!("{:<12}  {line}", "problem")));

@@ -61,7 +61,7 @@ async fn connect(client: Client) -> Result<Relay, CliError> {
             Some(404) => CliError::Failed {
                 message: format!("the cluster at {hosts} serves no dashboard"),
                 details: Vec::new(),
-                hint: Some("upgrade the control nodes, or remove `enabled = false` from their [server.dashboard]".to_owned()),
+                hint: Some("remove `enabled = false` from [server.dashboard] of the control nodes".to_owned()),
             },
             _ => CliError::Api(error),
         })?;

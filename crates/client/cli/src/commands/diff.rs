@@ -47,15 +47,15 @@ pub(crate) async fn run(context: &Context, args: DiffArgs) -> Result<Reply, CliE
     }
     super::apply::missing_files::check(&client, &loaded, true).await?;
     prepare::for_plan(&client, &mut loaded, &options, Builds::Run).await?;
-    let mut details = release::plan(&client, &loaded, &options).await?;
+    let mut plan = release::plan(&client, &loaded, &options).await?;
     let changes_release =
         |release: &AppliedRelease| release.created || release.left.iter().any(|one| one.effect == ReleaseEffect::Removed);
-    let changes = details.plan.changes_anything() || details.release.as_ref().is_some_and(changes_release);
-    let warning_lines = warnings(&details.plan);
+    let changes = plan.changes_anything() || plan.release.as_ref().is_some_and(changes_release);
+    let warning_lines = warnings(&plan);
     let is_table = matches!(args.output.format, Format::Table | Format::Wide);
     if is_table {
-        details.plan.drop_unchanged();
+        plan.drop_unchanged();
     }
-    let reply = Reply::view(PlanView(details), args.output.format).warn(warning_lines).exit(u8::from(args.exit_code && changes));
+    let reply = Reply::view(PlanView(plan), args.output.format).warn(warning_lines).exit(u8::from(args.exit_code && changes));
     Ok(if is_table && !changes { reply.note("no changes") } else { reply })
 }

@@ -8,7 +8,7 @@ use ring_api::model::{EventLevel, TimelineEvent};
 use ring_api::query::HistoryQuery;
 use ring_types::{Span, SubjectKind, TimelineKind};
 
-use super::past::{Selection, namespace_warnings, or_too_old, unknown_names};
+use super::past::{Selection, namespace_warnings, unknown_names};
 use super::poll::poll;
 use crate::error::{CliError, Exit};
 use crate::format::{Format, OutputArgs};
@@ -44,7 +44,7 @@ pub(crate) async fn run(client: &Client, args: EventsArgs) -> Result<Reply, CliE
     let (mut query, format) = (args.selection.query()?, args.output.format);
     (query.node, query.level) = (args.node, args.level);
     query.limit = args.limit.or(query.since.is_none().then_some(DEFAULT_LIMIT));
-    let events = client.timeline(&query).await.map_err(or_too_old)?;
+    let events = client.timeline(&query).await?;
     if args.follow {
         return follow(client, query, events, format).await;
     }

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ring_api::model::{
-    Canary, CanaryPhase, CanaryVersion, Deployment, DeploymentOptions, ExitStatus, FailingCheck, Instance, Network,
-};
+use ring_api::model::{Canary, CanaryPhase, CanaryVersion, Deployment, DeploymentOptions, ExitStatus, FailingCheck, Instance, Network, Cause, Phase, Verdict, Warnings};
 use ring_types::{
     DeploymentId, DeploymentStatus, EnvValue, ImageConfig, InstanceId, InstanceState, Kind, Placement, Resources, RestartPolicy,
     RuntimeKind, Timestamp,
@@ -56,6 +54,7 @@ pub(crate) fn job() -> Deployment {
         environment: BTreeMap::from([("DATABASE_URL".into(), EnvValue::Secret("database-url".into()))]),
         exit_status: Some(exit),
         instances: vec![instance],
+        verdict: Verdict::new(Phase::Failed, Some(Cause::Exited)),
         ..worker()
     }
 }
@@ -140,5 +139,11 @@ pub(crate) fn worker() -> Deployment {
         instances: vec![instance(1), instance(2)],
         version: 42,
         allow_from: Vec::new(),
+        verdict: Verdict::new(Phase::Progressing, Some(Cause::Unproven)),
+        release: None,
+        anonymous_volumes: Vec::new(),
+        manifest: None,
+        previous: None,
+        warnings: Warnings::default(),
     }
 }

@@ -8,7 +8,7 @@ use ring_api::model::Image;
 use ring_types::Name;
 use ring_types::image::{PREFIX, StoredRef};
 
-use super::image_progress::{explain_old_server, image_error, sent_summary, until_interrupt, with_progress};
+use super::image_progress::{image_error, sent_summary, until_interrupt, with_progress};
 use super::namespaced::{List, for_each_id};
 use crate::amounts::format_size;
 use crate::completion::{NamesOf, names};
@@ -58,7 +58,7 @@ pub(crate) struct Delete {
 
 pub(crate) async fn run(context: &Context, command: ImageCommand) -> Result<Reply, CliError> {
     let client = context.client()?;
-    let result = match command {
+    match command {
         ImageCommand::Push(args) => {
             let namespace = context.namespace(args.namespace.as_ref());
             until_interrupt("the cluster keeps the parts that it has received", Box::pin(push(&client, &namespace, args))).await
@@ -74,8 +74,7 @@ pub(crate) async fn run(context: &Context, command: ImageCommand) -> Result<Repl
             })
             .await
         }
-    };
-    result.map_err(|error| if let CliError::Api(error) = error { explain_old_server(error) } else { error })
+    }
 }
 
 async fn push(client: &Client, namespace: &Name, args: Push) -> Result<Reply, CliError> {

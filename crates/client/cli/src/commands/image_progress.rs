@@ -85,7 +85,7 @@ pub(super) fn sent_summary(pushed: &Pushed) -> String {
 
 pub(super) fn image_error(subject: &str, error: Error) -> CliError {
     match error {
-        Error::Client(error) => explain_old_server(error),
+        Error::Client(error) => error.into(),
         Error::Build { output } => CliError::Failed {
             message: format!("{subject}: the build failed, so nothing was applied"),
             details: output.lines().map(str::to_owned).collect(),
@@ -95,13 +95,3 @@ pub(super) fn image_error(subject: &str, error: Error) -> CliError {
     }
 }
 
-/// Replaces the error for an unknown path. Its exit code would mean a missing object.
-pub(super) fn explain_old_server(error: ClientError) -> CliError {
-    match error {
-        ClientError::Problem(problem) if problem.is(ErrorCode::RouteNotFound) => CliError::failed(
-            "the control node is too old for stored images, Compose projects and the fields build, upload and secrets",
-            "upgrade all control nodes to the version of this command line: ring --version",
-        ),
-        other => other.into(),
-    }
-}

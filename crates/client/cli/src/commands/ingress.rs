@@ -37,7 +37,7 @@ pub(crate) enum IngressCommand {
 pub(crate) async fn run(client: Client, command: IngressCommand) -> Result<Reply, CliError> {
     let reply = match command {
         IngressCommand::Status(output) => {
-            let ingress = client.full_ingress().await?;
+            let ingress = client.ingress().await?;
             let notes = match ingress.nodes.as_slice() {
                 _ if output.format.is_for_programs() => Vec::new(),
                 [] => vec![NO_INGRESS_NODE.to_owned()],

@@ -53,7 +53,7 @@ pub(crate) struct LogoutArgs {}
 
 pub(crate) async fn login(context: &Context, args: LoginArgs) -> Result<Reply, CliError> {
     let target = if args.selects_cluster() { selected_target(context, &args)? } else { context.usable_target()? };
-    let client = target.client(None)?;
+    let client = target.client(None)?.any_format();
     if client.hosts().speak_tls() {
         // The user should enter the password only after the server has proved its identity.
         client.health().await?;
@@ -95,7 +95,7 @@ pub(super) async fn store_token(
     reads_cluster: bool,
 ) -> Result<(), CliError> {
     // The login also succeeds without the list of other control nodes.
-    let session = target.client(Some(login.token.clone()))?;
+    let session = target.client(Some(login.token.clone()))?.any_format();
     let control_nodes = if reads_cluster { control_nodes::fetch(&session, target).await.ok() } else { None };
     let credential = Credential { token: login.token.clone(), username: login.user.username.clone(), control_nodes };
     context.change_credential(target, |_| Some(credential))

@@ -44,7 +44,6 @@ mod plan;
 mod poll;
 mod rebalance;
 pub(crate) mod release;
-mod release_errors;
 pub(crate) mod resource;
 mod rotate_key;
 pub(crate) mod route;

@@ -208,7 +208,7 @@ fn security_line(namespace: &Namespace) -> String {
     let level = match (namespace.security, namespace.effective_security) {
         (Some(level), _) => level.to_string(),
         (None, Some(level)) => format!("{level}, the default of the control nodes"),
-        (None, None) => "unknown: the control nodes have an older release".to_owned(),
+        (None, None) => "unknown".to_owned(),
     };
     format!("security level of {}: {level}", namespace.name)
 }
@@ -223,14 +223,9 @@ fn retention_lines(namespace: &str, retention: &JobRetention) -> Vec<String> {
     std::iter::once(first).chain(kept).collect()
 }
 
-/// Formats a line for each deployment. Older releases return no names.
+/// Formats a line for each deployment.
 fn pruned_lines(namespace: &str, pruned: &PruneReply, what: &str) -> Vec<String> {
-    let names = pruned.names.iter().map(Some).chain(std::iter::repeat(None));
-    let line = |(id, name): (&DeploymentId, Option<&String>)| match name {
-        Some(name) => format!("deployment {namespace}/{name} {what} (id {id})"),
-        None => format!("deployment {id} {what}"),
-    };
-    pruned.deleted.iter().zip(names).map(line).collect()
+    pruned.deleted.iter().zip(&pruned.names).map(|(id, name)| format!("deployment {namespace}/{name} {what} (id {id})")).collect()
 }
 
 /// Converts the error for a missing namespace, and adds the closest name that the caller can see.
@@ -257,6 +252,5 @@ mod tests {
         };
         let id = deleted[0];
         assert_eq!(with(&["job"]), [format!("deployment ci/job deleted (id {id})")]);
-        assert_eq!(with(&[]), [format!("deployment {id} deleted")], "an earlier release");
     }
 }

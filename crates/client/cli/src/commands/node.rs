@@ -98,7 +98,7 @@ fn parse_label_change(text: &str) -> Result<(String, Option<String>), String> {
 pub(crate) async fn run(context: &Context, command: NodeCommandArgs) -> Result<Reply, CliError> {
     let client = context.client()?;
     match command {
-        NodeCommandArgs::List(args) => show::list(&client, args).await,
+        NodeCommandArgs::List(args) => show::list(&client.any_format(), args).await,
         NodeCommandArgs::Get(output) => {
             let row = NodeRow { details: client.own_node_details().await?, disks: Vec::new() };
             Ok(Reply::view(NodeView { row, tunnels: None }, output.format))

@@ -95,12 +95,3 @@ pub(super) fn incomplete(missing: &[MissingNode]) -> Vec<String> {
         .collect()
 }
 
-/// Explains the answer of a control node that does not know the request.
-pub(super) fn or_too_old(error: ClientError) -> CliError {
-    match &error {
-        ClientError::Problem(problem) if problem.code == ring_api::errors::ErrorCode::RouteNotFound.as_str() => {
-            CliError::failed("the control node does not support this command", "install this release on every control node")
-        }
-        _ => error.into(),
-    }
-}

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use owo_colors::{OwoColorize, Style};
 use ring_api::model::{
-    AppliedRelease, ApplyOutcome, FieldChange, Manner, NOT_SHOWN, PlanDetails, PlanReply, PlannedConfig, PlannedDeployment,
+    AppliedRelease, ApplyOutcome, FieldChange, Manner, NOT_SHOWN, PlanReply, PlannedConfig, PlannedDeployment,
     PlannedInstance, ReleaseChange, ReleaseEffect,
 };
 use serde::Serialize;
@@ -17,7 +17,7 @@ use crate::output::{ObjectView, TerminalInfo, View};
 use crate::passwords::hide_in_field;
 
 /// A plan that supports all output formats.
-pub(crate) struct PlanView(pub(crate) PlanDetails);
+pub(crate) struct PlanView(pub(crate) PlanReply);
 
 impl View for PlanView {
     fn render(&self, format: Format, terminal: TerminalInfo) -> Result<String, CliError> {
@@ -26,7 +26,7 @@ impl View for PlanView {
             Format::Table | Format::Wide => Ok(plan_lines(&self.0, DiffStyle(terminal.colour)).join("\n")),
             Format::Name => {
                 let name = |one: &PlannedDeployment| format!("{}/{}", one.namespace, one.name);
-                Ok(self.0.plan.deployments.iter().map(name).collect::<Vec<_>>().join("\n"))
+                Ok(self.0.deployments.iter().map(name).collect::<Vec<_>>().join("\n"))
             }
         }
     }
@@ -63,12 +63,7 @@ pub(crate) fn outcome_summary(plan: &PlanReply) -> String {
 
 /// The warnings for the author of the manifest.
 pub(crate) fn warnings(plan: &PlanReply) -> Vec<String> {
-    let prefixed = |one: &PlannedDeployment| {
-        // The title of the deployment shows the pace.
-        let warnings = one.warnings.iter().filter(|warning| !warning.starts_with(PlannedDeployment::PACE));
-        warnings.map(|warning| format!("{}: {warning}", one.label)).collect::<Vec<_>>()
-    };
-    plan.deployments.iter().flat_map(prefixed).collect()
+    plan.deployments.iter().flat_map(|one| one.warnings.iter().map(|warning| format!("{}: {warning}", one.label))).collect()
 }
 
 /// Colours the lines of a plan, if colours are allowed.
@@ -99,14 +94,14 @@ impl DiffStyle {
     }
 }
 
-fn plan_lines(details: &PlanDetails, style: DiffStyle) -> Vec<String> {
-    let (plan, mut lines) = (&details.plan, Vec::new());
+fn plan_lines(details: &style: DiffStyle) -> Vec<String> {
+    let mut lines = Vec::new();
     for namespace in plan.namespaces.iter().filter(|namespace| namespace.outcome != ApplyOutcome::Unchanged) {
         lines.push(style.title(namespace.outcome, &format!("namespace {} {}", namespace.name, namespace.outcome)));
     }
     plan.configs.iter().for_each(|one| config_lines(one, style, &mut lines));
     plan.deployments.iter().for_each(|one| deployment_lines(one, style, &mut lines));
-    if let Some(AppliedRelease { namespace, name, number, created, left, .. }) = &details.release {
+    if let Some(AppliedRelease { namespace, name, number, created, left, .. }) = &plan.release {
         for one in left {
             change_lines(namespace, one, style, &mut lines);
         }
@@ -152,7 +147,7 @@ fn describe_strategy(one: &PlannedDeployment) -> Option<&str> {
         Manner::Create => return None,
         Manner::Scale if matches!(&one.changes[..], [only] if only.path == "replicas") => "only the number of replicas changes",
         Manner::Scale => "the change replaces no instance",
-        Manner::Rolling => one.pace().unwrap_or("one instance at a time"),
+        Manner::Rolling => one.pace.as_deref().unwrap_or("one instance at a time"),
         Manner::Replace => "the old version stops before the new one starts",
         Manner::Restore => "the current rolling update is cancelled",
     })
@@ -285,7 +280,7 @@ deployments:
     }
 
     fn view(plan: PlanReply) -> PlanView {
-        PlanView(PlanDetails::new(plan, None))
+        PlanView(plan)
     }
 
     #[test]
@@ -297,7 +292,7 @@ deployments:
     #[test]
     fn the_title_shows_the_pace_of_an_update_and_changes_in_place() {
         let mut plan = plan();
-        plan.deployments[0].warnings = vec![format!("{}up to 3 instances at a time", PlannedDeployment::PACE)];
+        plan.deployments[0].pace = Some("up to 3 instances at a time".to_owned());
         assert_eq!(describe_strategy(&plan.deployments[0]), Some("up to 3 instances at a time"));
         assert_eq!(warnings(&plan), [""; 0]);
         plan.deployments[0].how = Some(Manner::Scale);

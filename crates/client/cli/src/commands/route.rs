@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::Subcommand;
 use ring_api::client::Client;
-use ring_api::model::FullListedRoute;
+use ring_api::model::ListedRoute;
 
 use super::namespaced::List;
 use crate::error::CliError;
@@ -19,16 +19,16 @@ pub(crate) enum RouteCommand {
 }
 
 pub(crate) async fn run(client: Client, RouteCommand::List(args): RouteCommand) -> Result<Reply, CliError> {
-    args.show_with_notes(&client, async |namespace| client.full_routes(namespace).await, notes).await
+    args.show_with_notes(&client, async |namespace| client.routes(namespace).await, notes).await
 }
 
 /// Each problem appears once, because a missing ingress node affects all routes.
-fn notes(routes: &[FullListedRoute]) -> Vec<String> {
+fn notes(routes: &[ListedRoute]) -> Vec<String> {
     if routes.is_empty() {
         return vec!["no routes; to publish a worker, add to its manifest: routes: [{host: NAME, port: PORT}]".to_owned()];
     }
     let mut affected: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for route in routes.iter().map(|route| &route.base) {
+    for route in routes {
         let deployment = format!("{}/{}", route.namespace, route.deployment);
         let problem = match &route.problem {
             Some(problem) => problem.clone(),

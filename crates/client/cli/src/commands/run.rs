@@ -41,7 +41,7 @@ pub(crate) async fn run(context: &Context, args: Run) -> Result<Reply, CliError>
     reply.deployments.iter().flat_map(|applied| &applied.warnings).for_each(|warning| print_warning(warning));
     let Some(applied) = reply.deployments.first() else {
         return Err(CliError::Usage(
-            "the control node has not created the job: update it to the release of this client".to_owned(),
+            "the control node has not created the job: see its log".to_owned(),
         ));
     };
     if args.detach {

@@ -1,5 +1,6 @@
 //! Shared parts of the commands that accept a scheduled job.
 
+use ring_types::{Reason};
 use ring_api::client::Client;
 use ring_api::model::{Deployment, Schedule};
 
@@ -29,7 +30,7 @@ pub(super) async fn latest_run_or_self(client: &Client, job: Deployment) -> Resu
         return Ok(job);
     }
     let runs = client.schedule(job.id).await?.runs;
-    let Some(run) = runs.iter().find(|run| run.reason.as_deref() != Some("queued")).or(runs.last()) else {
+    let Some(run) = runs.iter().find(|run| run.reason != Some(Reason::Queued)).or(runs.last()) else {
         let message = format!("schedule '{}' has no runs", job.full_name());
         return Err(CliError::Failed { message, details: Vec::new(), hint: Some(start_hint(&job)) });
     };

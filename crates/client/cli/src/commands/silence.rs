@@ -4,7 +4,6 @@ use clap::Args;
 use ring_api::client::Client;
 use ring_types::Span;
 
-use super::past::or_too_old;
 use crate::error::CliError;
 use crate::format::OutputArgs;
 use crate::output::{ListView, Reply};
@@ -27,10 +26,10 @@ pub(crate) struct SilenceArgs {
 
 pub(crate) async fn run(client: &Client, args: SilenceArgs) -> Result<Reply, CliError> {
     let Some(target) = args.target else {
-        return Ok(Reply::view(ListView(client.silences().await.map_err(or_too_old)?), args.output.format));
+        return Ok(Reply::view(ListView(client.silences().await?), args.output.format));
     };
     let duration = if args.end { Span::ZERO } else { args.duration };
-    let silence = client.put_silence(&target, duration).await.map_err(or_too_old)?;
+    let silence = client.put_silence(&target, duration).await?;
     Ok(Reply::line(if duration == Span::ZERO {
         format!("{} sends alerts again, unless another silence covers it", silence.target)
     } else {

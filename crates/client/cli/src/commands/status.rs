@@ -2,7 +2,7 @@
 
 use clap::Args;
 use ring_api::client::{Client, ClientError};
-use ring_api::model::{Deployment, DeploymentDetails, ListedRoute, OpenProblem, Subject};
+use ring_api::model::{Deployment, ListedRoute, OpenProblem, Subject};
 use ring_types::{SubjectKind, VolumeKind};
 
 use super::deployment::{inspect, lookup};
@@ -41,26 +41,24 @@ pub(crate) async fn run(client: &Client, args: StatusArgs) -> Result<Reply, CliE
         }
         return Ok(cluster::status(client, format, namespace, args.check).await?.warn(warnings));
     };
-    let details = lookup::find_details(client, namespace, name).await?;
+    let deployment = lookup::find_in(client, namespace, name).await?;
     if format != Format::Table && !args.check {
-        return inspect::show(client, details, format).await;
+        return inspect::show(client, deployment, format).await;
     }
-    let deployment = &details.deployment;
-    let mut problems = match own_problems(client, deployment).await {
-        Err(error) if args.check => return Err(past::or_too_old(error)),
-        // An older control node has no list, and the deployment has its own message.
+    let mut problems = match own_problems(client, &deployment).await {
+        Err(error) if args.check => return Err(error.into()),
         found => found.unwrap_or_default(),
     };
     let exit = u8::from(args.check && problems.iter().any(|one| one.critical));
     if format != Format::Table {
-        return Ok(inspect::show(client, details, format).await?.exit(exit));
+        return Ok(inspect::show(client, deployment, format).await?.exit(exit));
     }
     let (own, name) = (format!("ring status {}", deployment.full_name()), deployment.full_name());
     for problem in problems.iter_mut().filter(|one| one.next_step == own) {
         problem.next_step = format!("ring deployment events {name}");
     }
-    let (canary, warnings) = inspect::canary_and_warnings(client, &details).await;
-    Ok(Reply::view(ShortView { details, canary, problems }, format).warn(warnings).exit(exit))
+    let (canary, warnings) = inspect::canary_and_warnings(client, &deployment).await;
+    Ok(Reply::view(ShortView { deployment, canary, problems }, format).warn(warnings).exit(exit))
 }
 
 async fn own_problems(client: &Client, deployment: &Deployment) -> Result<Vec<OpenProblem>, ClientError> {
@@ -85,15 +83,15 @@ fn concerns(subject: &Subject, deployment: &Deployment, routes: &[ListedRoute]) 
 }
 
 struct ShortView {
-    details: DeploymentDetails,
+    deployment: Deployment,
     canary: Option<ring_api::model::Canary>,
     problems: Vec<OpenProblem>,
 }
 
 impl View for ShortView {
     fn render(&self, format: Format, terminal: TerminalInfo) -> Result<String, CliError> {
-        let deployment = &self.details.deployment;
-        let mut parts = vec![deployment_summary(&self.details, self.canary.as_ref())];
+        let deployment = &self.deployment;
+        let mut parts = vec![deployment_summary(&self.deployment, self.canary.as_ref())];
         if !self.problems.is_empty() {
             parts.push(problem_list(&self.problems));
         }

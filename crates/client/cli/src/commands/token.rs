@@ -171,6 +171,5 @@ mod tests {
         assert_eq!(told("ci"), None);
         assert!(told("shop").unwrap().ends_with("ring namespace security shop baseline"));
         assert!(told("new").is_some(), "it will have the default level");
-        assert_eq!(host_access_warning(&["old".to_owned()], &[namespace("old", None, None)]), None, "an earlier release");
     }
 }

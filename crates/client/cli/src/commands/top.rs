@@ -6,7 +6,7 @@ use clap::Args;
 use ring_api::client::Client;
 use ring_api::model::{UsageHistory, UsagePoint};
 
-use super::past::{Selection, incomplete, or_too_old, unknown_names};
+use super::past::{Selection, incomplete, unknown_names};
 use crate::error::CliError;
 use crate::format::{Format, OutputArgs};
 use crate::output::{ListView, ObjectView, Reply, TerminalInfo, View};
@@ -35,7 +35,7 @@ pub(crate) async fn run(client: &Client, args: TopArgs) -> Result<Reply, CliErro
     } else {
         client.usage_history(&query).await
     };
-    let mut history = history.map_err(or_too_old)?;
+    let mut history = history?;
     history.series.sort_by_key(|series| Reverse(series.total.cpu_millis));
     let mut warnings = incomplete(&history.missing);
     if history.series.is_empty() && !args.output.format.is_for_programs() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
-use ring_api::model::{Delivery, DeliveryState, Redelivered, WebhookRequest};
+use ring_api::model::{Delivery, DeliveryState, Redelivered, CreateWebhook};
 use ring_types::{EventFilter, HookKind, WebhookFormat, WebhookId};
 use tokio::time::{Instant, sleep};
 
@@ -122,9 +122,9 @@ pub(crate) async fn run(context: &Context, command: WebhookCommand) -> Result<Re
     let client = context.client()?;
     match command {
         WebhookCommand::Create(args) => create(&client, args).await,
-        WebhookCommand::List(args) => show_list(args, async || client.webhooks_with_details().await).await,
+        WebhookCommand::List(args) => show_list(args, async || client.webhooks().await).await,
         WebhookCommand::Inspect(args) => {
-            let webhooks = client.webhooks_with_details().await?;
+            let webhooks = client.webhooks().await?;
             Ok(Reply::view(ObjectView(resolve(&webhooks, &args.id)?.clone()), args.output.format))
         }
         WebhookCommand::Delete(args) => {
@@ -174,13 +174,15 @@ async fn test(client: &Client, id: WebhookId) -> Result<Option<String>, CliError
 
 async fn create(client: &Client, args: Create) -> Result<Reply, CliError> {
     let read = |path: &PathBuf| if path.as_os_str() == "-" { read_stdin() } else { read_file(path) };
-    let mut request = WebhookRequest::default();
-    request.url = args.url_file.as_ref().map(read).transpose()?.or(args.url).unwrap_or_default();
-    request.url = request.url.trim_start_matches('\u{feff}').trim().to_owned();
-    request.secret = args.secret_file.as_ref().map(read).transpose()?.or(args.secret);
-    (request.events, request.namespaces) = (args.events.iter().map(ToString::to_string).collect(), args.namespaces);
-    request.format = (args.format != WebhookFormat::Json).then(|| args.format.to_string());
-    let created = client.add_webhook(&request).await?.object.webhook;
+    let url = args.url_file.as_ref().map(read).transpose()?.or(args.url).unwrap_or_default();
+    let request = CreateWebhook {
+        url: url.trim_start_matches('\u{feff}').trim().to_owned(),
+        secret: args.secret_file.as_ref().map(read).transpose()?.or(args.secret),
+        events: args.events.iter().map(ToString::to_string).collect(),
+        namespaces: args.namespaces,
+        format: (args.format != WebhookFormat::Json).then(|| args.format.to_string()),
+    };
+    let created = client.create_webhook(&request).await?.object;
     let message = format!("webhook {} created (id {})", created.url, created.id);
     if let Some(secret) = created.secret {
         return Ok(Reply::line(secret).note(format!("{message}; its secret is not shown again")));
@@ -206,9 +208,9 @@ async fn create(client: &Client, args: Create) -> Result<Reply, CliError> {
         )
     });
     // The list shows only the host of a chat, so the addresses cannot be compared.
-    let mut others = client.webhooks_with_details().await.unwrap_or_default().into_iter();
-    let twin = others.find(|one| one.webhook.id != created.id && one.webhook.url == created.url && one.format == request.format).map(|one| {
-        let id = one.webhook.id;
+    let mut others = client.webhooks().await.unwrap_or_default().into_iter();
+    let twin = others.find(|one| one.id != created.id && one.url == created.url && one.format == request.format).map(|one| {
+        let id = one.id;
         format!("webhook {id} has the same host; if it has the same address, each message arrives twice until you run: ring webhook delete {id}")
     });
     Ok(Reply::line(format!("{message}; it has accepted a test")).warn(earlier).warn(twin))

@@ -64,7 +64,7 @@ impl JobLogin {
     async fn exchange(&self) -> Result<Cached, ClientError> {
         let mut login = OidcLogin::default();
         (login.rule, login.id_token) = (self.rule.to_string(), Some(self.source.fetch().await?));
-        let reply = self.anonymous.oidc_login(&login).await.map_err(explain_old_release)?;
+        let reply = self.anonymous.oidc_login(&login).await?;
         let expires_at = reply.expires_at.unwrap_or_else(now);
         Ok(Cached { token: reply.token, renew_at: Timestamp(now().0.midpoint(expires_at.0)), expires_at })
     }
@@ -115,12 +115,3 @@ fn explain_end(error: ClientError) -> ClientError {
     ClientError::Problem(Box::new(Problem::new(ErrorCode::WrongLogin, detail).with_hint(hint)))
 }
 
-pub(crate) fn explain_old_release(error: ClientError) -> ClientError {
-    match error {
-        ClientError::Problem(problem) if problem.is(ErrorCode::RouteNotFound) => {
-            let problem = Problem::new(ErrorCode::RouteNotFound, "the control node is too old for trust rules");
-            ClientError::Problem(Box::new(problem.with_hint("upgrade all control nodes, or use a token or a password")))
-        }
-        other => other,
-    }
-}

@@ -3,7 +3,7 @@
 use ring_api::manifest::Node as Tree;
 use ring_api::model::{
     ClusterStatus, Config, Delivery, DeploymentEvent, HealthCheckResult, JoinToken, Member, Namespace, Secret, Token, User,
-    WebhookDetails,
+    Webhook,
 };
 use serde::de::DeserializeOwned;
 
@@ -138,7 +138,7 @@ fn webhooks_and_deliveries() {
     );
     insta::assert_snapshot!(format!(
         "{}\n\n{}",
-        table_and_wide::<WebhookDetails>(&webhooks),
+        table_and_wide::<Webhook>(&webhooks),
         table_and_wide::<Delivery>(&deliveries)
     ));
 }

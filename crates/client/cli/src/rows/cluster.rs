@@ -1,6 +1,6 @@
 //! Table rows of nodes, control nodes and join tokens.
 
-use ring_api::model::{JoinToken, Member, Node, NodeDetails, NodeDisk};
+use ring_api::model::{JoinToken, Member, Node, NodeDetails, NodeDisk, NodeProblem};
 use ring_types::NodeStatus;
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +13,10 @@ fn yes_or_no(value: bool) -> Cell {
 }
 
 /// Whether a node accepts new instances, or the progress of its drain.
-fn schedulable(node: &Node) -> Cell {
+fn schedulable(NodeDetails { node, problems, .. }: &NodeDetails) -> Cell {
+    if problems.iter().any(|problem| problem.kind == NodeProblem::OTHER_FORMAT) {
+        return Cell::status("paused");
+    }
     match node.drain {
         Some(drain) => Cell::status(if drain.is_over() { "drained" } else { "draining" }),
         None => yes_or_no(node.schedulable),
@@ -78,7 +81,7 @@ impl Row for NodeRow {
             node.name.as_str().into(),
             Cell::status(status(node.status)),
             Cell::status(&problems.join(",")),
-            schedulable(node),
+            schedulable(&self.details),
             if node.ingress { Cell::good("yes") } else { "".into() },
             usable.collect::<Vec<_>>().join(",").into(),
             format!("{}/{}", node.reserved.cpu, node.capacity.cpu).into(),

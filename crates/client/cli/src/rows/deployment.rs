@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use ring_api::model::{Canary, Deployment, DeploymentDetails, DeploymentEvent, HealthCheckResult, ListedDeployment};
-use ring_types::{Condition, DeploymentStatus, Kind};
+use ring_api::model::{Canary, Deployment, DeploymentEvent, HealthCheckResult, Warnings};
+use ring_types::{Condition, DeploymentStatus, Kind, Reason};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -18,7 +18,7 @@ use crate::text::in_words;
 #[derive(Serialize)]
 pub(crate) struct DeploymentView {
     #[serde(flatten)]
-    pub(crate) details: DeploymentDetails,
+    pub(crate) deployment: Deployment,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) canary: Option<Canary>,
 }
@@ -28,7 +28,6 @@ pub(crate) struct DeploymentView {
 struct ForPeople<'a> {
     #[serde(flatten)]
     deployment: &'a Deployment,
-    release: Option<&'a str>,
     canary: Option<String>,
     #[serde(flatten)]
     further: BTreeMap<String, &'a Value>,
@@ -39,22 +38,22 @@ impl View for DeploymentView {
         if format.is_for_programs() {
             return ObjectView(self).render(format, terminal);
         }
-        let (deployment, release) = (&mut self.details.deployment.clone(), self.details.release.as_deref());
+        // The warnings go to standard error.
+let deployment = &mut Deployment { manifest: None, previous: None, warnings: Warnings::default(), ..self.deployment.clone() };
         for (name, value) in &mut deployment.environment {
             if let ring_types::EnvValue::Plain(text) = value {
                 *text = crate::passwords::hide(name, text);
             }
         }
-        let (canary, further) = (self.canary.as_ref().map(canary_summary), only_in_manifest(&self.details));
-        let text = ObjectView(ForPeople { deployment, release, canary, further }).render(format, terminal)?;
+        let (canary, further) = (self.canary.as_ref().map(canary_summary), only_in_manifest(&self.deployment));
+        let text = ObjectView(ForPeople { deployment, canary, further }).render(format, terminal)?;
         // Only the id and two times precede the status.
         Ok(text.replacen(deployment.status.as_str(), status_word(deployment), 1))
     }
 }
 
 /// The fields that say whether a deployment works.
-pub(crate) fn deployment_summary(details: &DeploymentDetails, canary: Option<&Canary>) -> String {
-    let deployment = &details.deployment;
+pub(crate) fn deployment_summary(details: &canary: Option<&Canary>) -> String {
     let facts = [
         ("name", deployment.full_name()),
         ("id", deployment.id.to_string()),
@@ -63,7 +62,7 @@ pub(crate) fn deployment_summary(details: &DeploymentDetails, canary: Option<&Ca
         (if deployment.kind == Kind::Job { "result" } else { "ready" }, replicas(deployment)),
         ("restarts", if deployment.restart_count > 0 { deployment.restart_count.to_string() } else { String::new() }),
         ("image", short_image(&deployment.image).to_owned()),
-        ("release", details.release.clone().unwrap_or_default()),
+        ("release", deployment.release.clone().unwrap_or_default()),
         ("canary", canary.map(canary_summary).unwrap_or_default()),
     ];
     facts
@@ -74,35 +73,26 @@ pub(crate) fn deployment_summary(details: &DeploymentDetails, canary: Option<&Ca
         .join("\n")
 }
 
-/// The fields of a deployment that the released model lacks or cannot express, by path.
-fn only_in_manifest(details: &DeploymentDetails) -> BTreeMap<String, &Value> {
-    let Some(manifest) = &details.manifest else { return BTreeMap::new() };
-    let known = serde_json::json!(details.deployment);
+/// The fields of a deployment that only its `manifest` has, by path.
+fn only_in_manifest(deployment: &Deployment) -> BTreeMap<String, &Value> {
+    let Some(manifest) = &deployment.manifest else { return BTreeMap::new() };
+    let known = serde_json::json!(deployment);
     let further = manifest.iter().filter(|(key, _)| known.get(key).is_none());
     let mut found: BTreeMap<_, _> = further.map(|(key, value)| (key.clone(), value)).collect();
-    for (i, mount) in manifest.get("volumes").and_then(Value::as_array).into_iter().flatten().enumerate() {
-        let further = mount.as_object().into_iter().flatten().filter(|(key, _)| known["volumes"][i].get(key).is_none());
-        found.extend(further.map(|(key, value)| (format!("volumes[{i}].{key}"), value)));
-    }
     for field in ["network", "placement", "restart"] {
         let entries = manifest.get(field).and_then(Value::as_object).into_iter().flatten();
         let further = entries.filter(|(key, _)| known[field].get(key).is_none() && known.get(key).is_none());
         found.extend(further.map(|(key, value)| (format!("{field}.{key}"), value)));
     }
-    // The model has only a count, and substitutes for newer checks and conditions.
+    // The field `replicas` of a deployment is a count.
     found.extend(manifest.get("replicas").filter(|value| value.is_string()).map(|all| ("manifest.replicas".to_owned(), all)));
-    let is_newer = |item: &Value| item["type"] == "image" || item["command"].is_array() || item["condition"] == "started";
-    for field in ["health_checks", "depends_on"] {
-        let list = manifest.get(field).filter(|list| list.as_array().is_some_and(|items| items.iter().any(is_newer)));
-        found.extend(list.map(|list| (format!("manifest.{field}"), list)));
-    }
     found
 }
 
 /// The status for people. Stopped workers, and scheduled and queued jobs are `pending` in the API.
 pub(crate) fn status_word(deployment: &Deployment) -> &'static str {
-    match deployment.reason.as_deref() {
-        Some("suspended") if deployment.is_scheduled() => "suspended",
+    match deployment.reason {
+        Some(Reason::Suspended) if deployment.is_scheduled() => "suspended",
         _ if deployment.is_scheduled() => "scheduled",
         _ if deployment.is_queued() => "queued",
         _ if deployment.is_stopped() && deployment.replicas > 0 => "stopping",
@@ -193,7 +183,7 @@ pub(super) fn status(deployment: &Deployment) -> Cell {
 
 /// The reason for the status, and all conditions.
 pub(super) fn reason_and_conditions(deployment: &Deployment) -> String {
-    let reason = deployment.message.clone().or_else(|| deployment.reason.as_deref().map(in_words));
+    let reason = deployment.message.clone().or_else(|| deployment.reason.map(|reason| in_words(reason.as_str())));
     let conditions = deployment.conditions.iter().map(|condition| in_words(condition.as_str()));
     let conditions = conditions.filter(|words| Some(words) != reason.as_ref());
     reason.clone().into_iter().chain(conditions).collect::<Vec<_>>().join("; ")
@@ -216,15 +206,6 @@ impl Named for Deployment {
 
     fn preferred(&self) -> bool {
         self.stands()
-    }
-}
-
-impl Row for ListedDeployment {
-    const COLUMNS: &'static [(&'static str, bool)] = Deployment::COLUMNS;
-    const OPTIONAL: &'static [&'static str] = Deployment::OPTIONAL;
-
-    fn cells(&self) -> Vec<Cell> {
-        self.deployment.cells()
     }
 }
 
@@ -288,7 +269,7 @@ mod tests {
         let zero = Deployment { replicas: 0, ready_replicas: Some(0), desired_replicas: 0, ..worker() };
         assert_eq!(shown(&zero), ("0/0".into(), "scaled to zero".into()));
         let stopped =
-            Deployment { status: DeploymentStatus::Pending, reason: Some("stopped".into()), desired_replicas: 3, ..zero };
+            Deployment { status: DeploymentStatus::Pending, reason: Some(ring_types::Reason::Stopped), desired_replicas: 3, ..zero };
         assert_eq!(shown(&stopped), ("0/3".into(), "stopped".into()));
         assert_eq!(shown(&Deployment { replicas: 1, ..stopped }).1, "stopping");
     }
@@ -313,7 +294,7 @@ mod tests {
     fn memory_has_a_unit_only_for_people() {
         let mut worker = worker();
         worker.resources.limits.memory = Some(ring_types::Memory(500_000_000));
-        let view = DeploymentView { details: DeploymentDetails::new(worker, None), canary: None };
+        let view = DeploymentView { deployment: worker, canary: None };
         let render = |format| view.render(format, TerminalInfo::default()).unwrap();
         assert!(render(Format::Table).contains(" 500M") && render(Format::Json).contains("\"500000000\""));
     }
@@ -321,16 +302,16 @@ mod tests {
     #[test]
     fn people_see_the_fields_that_only_the_manifest_has() {
         let manifest =
-            serde_json::json!({ "replicas": "all", "restart": { "on": "never" }, "health_checks": [{ "type": "image" }] });
-        let view = DeploymentView { details: DeploymentDetails::new(worker(), manifest.as_object().cloned()), canary: None };
+            serde_json::json!({ "replicas": "all", "restart": { "on": "never" }, "init": true });
+        let view = DeploymentView { deployment: Deployment { manifest: manifest.as_object().cloned(), ..worker() }, canary: None };
         let text = view.render(Format::Table, TerminalInfo::default()).unwrap();
-        assert!(["manifest.replicas", "restart.on", "manifest.health_checks"].iter().all(|field| text.contains(field)), "{text}");
+        assert!(["manifest.replicas", "restart.on", "init"].iter().all(|field| text.contains(field)), "{text}");
     }
 
     #[test]
     fn reasons_and_conditions_are_words() {
         let conditions = vec![ring_types::Condition::NotPlaced, ring_types::Condition::BackingOff];
-        let waiting = Deployment { reason: Some("not_placed".into()), conditions, ..worker() };
+        let waiting = Deployment { reason: Some(ring_types::Reason::NotPlaced), conditions, ..worker() };
         assert_eq!(reason_and_conditions(&waiting), "not placed; backing off");
     }
 }

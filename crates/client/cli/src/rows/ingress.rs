@@ -1,6 +1,6 @@
 //! Tables of ingress nodes, routes and certificates.
 
-use ring_api::model::{Certificate, DnsZone, FullIngress, FullIngressSettings, FullListedRoute, IngressNode};
+use ring_api::model::{Certificate, DnsZone, Ingress, IngressSettings, ListedRoute, IngressNode};
 use ring_types::Timestamp;
 use ring_types::ingress::RouteProtocol;
 
@@ -9,17 +9,17 @@ use crate::format::Format;
 use crate::output::{Cell, ListView, ObjectView, Row, TerminalInfo, View};
 use crate::time::{format_age, format_time, now};
 
-impl View for FullIngressSettings {
+impl View for IngressSettings {
     fn render(&self, format: Format, screen: TerminalInfo) -> Result<String, CliError> {
         let mut shown = self.clone();
         if !format.is_for_programs() {
-            shown.base.acme_ca = shown.base.acme_ca.map(|_| "set; -o yaml shows the certificates".to_owned());
+            shown.acme_ca = shown.acme_ca.map(|_| "set; -o yaml shows the certificates".to_owned());
         }
         ObjectView(shown).render(format, screen)
     }
 }
 
-impl View for FullIngress {
+impl View for Ingress {
     fn render(&self, format: Format, screen: TerminalInfo) -> Result<String, CliError> {
         if format.is_for_programs() {
             return ObjectView(self).render(format, screen);
@@ -49,7 +49,7 @@ impl Row for IngressNode {
     }
 }
 
-impl Row for FullListedRoute {
+impl Row for ListedRoute {
     const COLUMNS: &'static [(&'static str, bool)] = &[
         ("Route", false),
         ("Namespace", false),
@@ -64,7 +64,7 @@ impl Row for FullListedRoute {
     const OMIT_EMPTY: &'static [&'static str] = &["Rules"];
 
     fn cells(&self) -> Vec<Cell> {
-        let route = &self.base;
+        let route = self;
         let protocol =
             route.protocol.as_deref().map(|word| word.parse::<RouteProtocol>().map_or(word, |one| one.name(self.instance_tls)));
         let port = route.port.zip(protocol).map(|(port, protocol)| format!("{port}/{protocol}"));
@@ -82,7 +82,7 @@ impl Row for FullListedRoute {
     }
 
     fn name(&self) -> String {
-        self.base.route.clone()
+        self.route.clone()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Table rows of schedules, runs and indexes.
 
 use ring_api::model::{JobIndex, Schedule, ScheduleRun};
-use ring_types::DeploymentStatus;
+use ring_types::{DeploymentStatus, Reason};
 
 use super::instance::exit_text;
 use crate::output::{Cell, Row};
@@ -42,12 +42,12 @@ named!(Schedule as "schedule" by namespace / name);
 
 /// The status of a run, with the cause of a failure.
 fn result(run: &ScheduleRun) -> Cell {
-    match (run.status, run.reason.as_deref(), &run.exit_status) {
-        (DeploymentStatus::Failed, None | Some("exit_code" | "signal"), Some(exit)) => {
+    match (run.status, run.reason, &run.exit_status) {
+        (DeploymentStatus::Failed, None | Some(Reason::ExitCode | Reason::Signal), Some(exit)) => {
             Cell::status(&format!("failed ({})", exit_text(exit)))
         }
-        (DeploymentStatus::Failed, Some(reason), _) => Cell::status(&format!("failed ({})", in_words(reason))),
-        (DeploymentStatus::Pending, Some("queued"), _) => Cell::status("queued"),
+        (DeploymentStatus::Failed, Some(reason), _) => Cell::status(&format!("failed ({})", in_words(reason.as_str()))),
+        (DeploymentStatus::Pending, Some(Reason::Queued), _) => Cell::status("queued"),
         (status, ..) => Cell::status(status.as_str()),
     }
 }

@@ -1,11 +1,11 @@
 //! Table rows of webhooks and deliveries.
 
-use ring_api::model::{Delivery, Webhook, WebhookDetails};
+use ring_api::model::{Delivery, Webhook};
 
 use crate::output::{Cell, Row};
 use crate::resolve::{Named, named};
 
-impl Row for WebhookDetails {
+impl Row for Webhook {
     const COLUMNS: &'static [(&'static str, bool)] = &[
         ("Id", false),
         ("Created", false),
@@ -23,7 +23,7 @@ impl Row for WebhookDetails {
     const OMIT_EMPTY: &'static [&'static str] = &["Format", "Namespaces"];
 
     fn cells(&self) -> Vec<Cell> {
-        let webhook = &self.webhook;
+        let webhook = self;
         vec![
             Cell::id(webhook.id),
             Cell::time(webhook.created_at),
@@ -38,18 +38,6 @@ impl Row for WebhookDetails {
             Cell::time(webhook.delivered_at),
             webhook.created_by.as_str().into(),
         ]
-    }
-}
-
-impl Named for WebhookDetails {
-    const KIND: &'static str = Webhook::KIND;
-
-    fn id(&self) -> String {
-        self.webhook.id()
-    }
-
-    fn full_name(&self) -> String {
-        self.webhook.full_name()
     }
 }
 

@@ -32,7 +32,7 @@ pub(super) fn missing(entry: &DeploymentEntry, manifest: &Manifest, state: &Stat
     if spec.autoscale.is_some() && spec.wanted() != spec.replicas {
         let (replicas, first) = (spec.replicas, spec.wanted());
         let text = format!("replicas: {replicas} is outside the range of autoscale; the deployment starts with {first}");
-warnings.push(Warning::new(WarningKind::IgnoredField, text));
+warnings.push(Warning::new(WarningKind::Resources, text));
     }
     let found = |name: &str| Name::new(name).ok();
     for name in spec.secret_refs() {

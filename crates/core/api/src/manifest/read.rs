@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ring_types::{Rule, Violation};
 
 use super::entries::{DeploymentEntry, Manifest};
-use super::fields::{ClientOnly, MANIFEST, read_deployment};
+use super::fields::{ClientOnly, MANIFEST, check_count, read_deployment};
 use super::syntax::{ManifestError, Node, documents, foreign};
 use super::table::{FieldPath, Reader};
 
@@ -43,6 +43,18 @@ impl Manifest {
         let mut reader = Reader::default();
         let manifest = Self::read(&mut reader, &Node::from_json(text)?).unwrap_or_default();
         Ok((manifest, reader.into_violations()))
+    }
+
+    /// Checks the rules that concern several entries, for a manifest that a program has changed or put together.
+    ///
+    /// # Errors
+    /// [`ManifestError::Invalid`] with all violations.
+    pub fn check_entries(&self) -> Result<(), ManifestError> {
+        let mut reader = Reader::default();
+        check_count(&mut reader, self.deployments.len(), &FieldPath::new("deployments", "manifest.deployments"));
+        self.check_deployments(&mut reader);
+        self.check_release(&mut reader);
+        if reader.violations.is_empty() { Ok(()) } else { Err(ManifestError::Invalid(reader.into_violations())) }
     }
 
     fn read(reader: &mut Reader, tree: &Node) -> Option<Self> {

@@ -25,6 +25,13 @@ impl Verdict {
     pub const fn new(phase: Phase, cause: Option<Cause>) -> Self {
         Self { phase, cause, proven: 0, deadline: None }
     }
+
+    /// True if the instances have ended, and ring starts none without a new command. Other failures, such as a missing node, end
+    /// with their cause.
+    pub fn needs_new_command(&self) -> bool {
+        use Cause::{Crashing, Deleted, Exited, NodeLost, Stopped, Unhealthy, UpdateFailed};
+        self.phase == Phase::Failed && matches!(self.cause, Some(Crashing | Deleted | Exited | NodeLost | Stopped | Unhealthy | UpdateFailed))
+    }
 }
 
 /// How far a deployment is from its goal.

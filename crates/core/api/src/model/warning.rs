@@ -24,7 +24,7 @@ pub enum WarningKind {
     Removal,
     /// The nodes limit where the instances can run.
     Placement,
-    /// An instance gets other resources than the manifest has.
+    /// The deployment gets other resources or another number of instances than the manifest has.
     Resources,
     /// Data is in an anonymous volume, which an update or a deletion discards.
     AnonymousVolume,

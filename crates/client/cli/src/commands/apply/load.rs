@@ -85,7 +85,7 @@ fn from_project(project: ComposeProject, args: &ManifestArgs, needs: Needs) -> R
         errors = match from_tree(compose.manifest.clone(), source, Interpolated { warnings, violations: Vec::new() }) {
             Ok(loaded) => return Ok(LoadedManifest { project: Some(project), ..loaded }),
             Err(ManifestError::Invalid(violations)) => violations.iter().map(|one| compose.locate(one).to_string()).collect(),
-            Err(ManifestError::Syntax { message }) => vec![message],
+            Err(ManifestError::Syntax { message } | ManifestError::Foreign { message }) => vec![message],
         };
     }
     Err(CliError::Failed {
@@ -105,6 +105,8 @@ pub(crate) fn from_options(json: &serde_json::Value, namespace: &Name) -> Result
 pub(crate) fn in_file(file: &str, error: ManifestError) -> CliError {
     match error {
         ManifestError::Syntax { message } => CliError::Syntax { file: file.to_owned(), message },
+        // The message names the next step.
+        ManifestError::Foreign { message } => CliError::Failed { message: format!("{file}: {message}"), details: Vec::new(), hint: None },
         ManifestError::Invalid(violations) => CliError::Invalid { file: file.to_owned(), violations },
     }
 }
@@ -199,7 +201,6 @@ fn from_tree(mut tree: Node, source: Source<'_>, mut found: Interpolated) -> Res
             local.programs = programs.mounts(&manifest);
             Ok(LoadedManifest {
                 manifest,
-                json: request_json(&tree),
                 warnings: found.warnings,
                 local,
                 ..LoadedManifest::default()
@@ -217,30 +218,13 @@ fn from_tree(mut tree: Node, source: Source<'_>, mut found: Interpolated) -> Res
     }
 }
 
-/// The manifest as JSON. Older servers reject a manifest without `deployments`.
-fn request_json(tree: &Node) -> serde_json::Value {
-    let mut json = tree.to_json();
-    if let Some(fields) =
-        json.as_object_mut().filter(|fields| fields.contains_key("configs") || fields.contains_key("namespaces"))
-    {
-        fields.entry("deployments").or_insert_with(|| serde_json::json!({}));
+/// The request as YAML for people, without registry passwords and the values of secrets.
+pub(super) fn redacted_yaml(manifest: &Manifest) -> Result<String, CliError> {
+    let mut shown = Manifest { secret_values: Vec::new(), ..manifest.clone() };
+    for password in shown.deployments.iter_mut().filter_map(|entry| entry.registry_password.as_mut()) {
+        ring_api::model::NOT_SHOWN.clone_into(password);
     }
-    json
-}
-
-/// The request as YAML for people, without registry passwords.
-pub(super) fn redacted_yaml(json: &serde_json::Value) -> Result<String, CliError> {
-    let mut json = json.clone();
-    let hide = |deployment: &mut serde_json::Value| {
-        if let Some(password) = deployment.get_mut("config").and_then(|config| config.get_mut("password")) {
-            *password = ring_api::model::NOT_SHOWN.into();
-        }
-    };
-    // A manifest can be a single deployment without `deployments` around it.
-    hide(&mut json);
-    let deployments = json.get_mut("deployments").and_then(serde_json::Value::as_object_mut);
-    deployments.into_iter().flat_map(|map| map.values_mut()).for_each(hide);
-    let text = serde_yaml::to_string(&json).map_err(|error| CliError::Format("YAML", error.to_string()))?;
+    let text = serde_yaml::to_string(&shown.to_json()).map_err(|error| CliError::Format("YAML", error.to_string()))?;
     Ok(text.trim_end().to_owned())
 }
 

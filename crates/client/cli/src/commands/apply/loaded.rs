@@ -1,33 +1,27 @@
 //! The result of reading manifest files.
 
-use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use ring_api::manifest::Manifest;
 use ring_api::manifest::compose::Loaded;
 use ring_types::{MountSpec, Name, Specification, UploadChanges};
-use serde_json::Value;
 
 use crate::push::Build;
 
 /// A manifest that has passed all checks of the client.
 #[derive(Debug, Default)]
 pub(crate) struct LoadedManifest {
+    /// It has placeholders for builds and uploads until it is prepared.
     pub(crate) manifest: Manifest,
-    /// The body of the request. It has placeholders for builds and uploads until it is prepared.
-    pub(crate) json: Value,
     pub(crate) warnings: Vec<String>,
     pub(crate) local: LocalSources,
     pub(crate) project: Option<ComposeProject>,
     /// The names of the files, without their folders.
     pub(super) files: Vec<String>,
     /// The labels of the deployments that get new instances although they are unchanged.
-    pub(super) repeats: Vec<String>,
-    /// The request contains the values of `local.secrets`. They never enter `json`, which `--verbose` prints.
-    pub(super) sends_secrets: bool,
+    pub(super) repeats: BTreeSet<String>,
     /// The namespace whose images replace the builds and the tags.
     pub(super) images_from: Option<Name>,
 }
@@ -134,46 +128,24 @@ impl LoadedManifest {
         self.local.secrets.iter().map(|secret| &secret.name)
     }
 
-    pub(super) fn body(&self) -> Cow<'_, Value> {
-        if !self.sends_secrets {
-            return Cow::Borrowed(&self.json);
-        }
-        let mut body = self.json.clone();
-        let encode = |secret: &LocalSecret| (secret.name.to_string(), Value::from(STANDARD.encode(&secret.value)));
-        body["secret_values"] = self.local.secrets.iter().map(encode).collect();
-        Cow::Owned(body)
-    }
-
     pub(super) fn set_image(&mut self, deployment: &FullName, image: &str) {
-        self.edit(deployment, |spec, json| {
+        if let Some(spec) = self.spec_mut(deployment) {
             image.clone_into(&mut spec.image);
-            json["image"] = image.into();
-        });
+        }
     }
 
-    pub(crate) fn set_label(&mut self, deployment: &FullName, key: &str, value: &str) {
-        self.edit(deployment, |spec, json| {
-            spec.labels.insert(key.to_owned(), value.to_owned());
-            json["labels"] = serde_json::json!(spec.labels);
-        });
+    pub(super) fn mount_mut(&mut self, deployment: &FullName, index: usize) -> Option<&mut MountSpec> {
+        self.spec_mut(deployment)?.volumes.get_mut(index)
     }
 
-    /// Sets or removes a field of a mount in the request.
-    pub(super) fn set_in_mount(&mut self, deployment: &FullName, index: usize, key: &str, value: Option<Value>) {
-        self.edit(deployment, |_, json| {
-            if let Some(mount) = json["volumes"].get_mut(index).and_then(Value::as_object_mut) {
-                mount.remove(key);
-                mount.extend(value.map(|value| (key.to_owned(), value)));
-            }
-        });
+    pub(super) fn spec_mut(&mut self, deployment: &FullName) -> Option<&mut Specification> {
+        let mut specs = self.manifest.deployments.iter_mut().map(|entry| &mut entry.spec);
+        specs.find(|spec| deployment.is(spec.namespace.as_str(), spec.name.as_str()))
     }
 
-    pub(crate) fn edit(&mut self, deployment: &FullName, change: impl FnOnce(&mut Specification, &mut Value)) {
-        let mut entries = self.manifest.deployments.iter_mut();
-        let Some(entry) = entries.find(|one| deployment.is(one.spec.namespace.as_str(), one.spec.name.as_str())) else { return };
-        // A manifest can be a single deployment without `deployments` around it.
-        let json =
-            if self.json.get("deployments").is_some() { &mut self.json["deployments"][&entry.label] } else { &mut self.json };
-        change(&mut entry.spec, json);
+    /// Gives these deployments new instances, even if they are unchanged.
+    pub(super) fn repeat(&mut self, names: &[FullName]) {
+        let entries = self.manifest.deployments.iter().filter(|entry| names.contains(&FullName::of(&entry.spec)));
+        self.repeats.extend(entries.map(|entry| entry.label.clone()));
     }
 }

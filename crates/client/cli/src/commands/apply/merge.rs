@@ -1,12 +1,12 @@
 //! Merges several manifest files into one request.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ring_api::MAX_BODY;
-use ring_api::manifest::{ManifestError, DeploymentEntry, Manifest};
+use ring_api::manifest::{ConfigEntry, DeploymentEntry, Manifest, NamespaceEntry};
 use ring_types::{ReleasePolicy, Violation};
-use serde_json::{Map, Value};
 
+use super::load::in_file;
 use super::loaded::LoadedManifest;
 use crate::error::CliError;
 
@@ -66,22 +66,14 @@ pub(super) fn merge(mut files: Vec<LoadedFile>) -> Result<LoadedManifest, CliErr
         merged.add(file)?;
     }
     let all = format!("{} files together", files.len());
-    let json = merged.into_json();
-    let text = json.to_string();
-    if text.len() > MAX_BODY {
-        let message = format!("they have {} bytes, at most {MAX_BODY} are allowed: apply them in several commands", text.len());
+    let manifest = merged.manifest;
+    let size = manifest.to_json().to_string().len();
+    if size > MAX_BODY {
+        let message = format!("they have {size} bytes, at most {MAX_BODY} are allowed: apply them in several commands");
         return Err(CliError::Syntax { file: all, message });
     }
-    let mut manifest = Manifest::from_json(text.as_bytes()).map_err(|error| match error {
-        ManifestError::Syntax { message } => CliError::Syntax { file: all.clone(), message },
-        ManifestError::Invalid(violations) => CliError::Invalid { file: all.clone(), violations },
-    })?;
-    // The JSON value has sorted the deployments by label.
-    let identity = |entry: &DeploymentEntry| (entry.spec.namespace.clone(), entry.spec.name.clone());
-    let written = files.iter().flat_map(|file| &file.manifest.manifest.deployments);
-    let positions: BTreeMap<_, usize> = written.map(identity).zip(0..).collect();
-    manifest.deployments.sort_by_key(|entry| positions.get(&identity(entry)).copied());
-    let mut loaded = LoadedManifest { manifest, json, ..LoadedManifest::default() };
+    manifest.check_entries().map_err(|error| in_file(&all, error))?;
+    let mut loaded = LoadedManifest { manifest, ..LoadedManifest::default() };
     for LoadedFile { name, manifest } in files {
         loaded.warnings.extend(manifest.warnings.iter().map(|warning| format!("{name}: {warning}")));
         loaded.local.append(manifest.local);
@@ -91,44 +83,46 @@ pub(super) fn merge(mut files: Vec<LoadedFile>) -> Result<LoadedManifest, CliErr
 
 #[derive(Default)]
 struct Merged<'a> {
-    /// The release of all files, with the first file that names it.
-    release: Option<(&'a ReleasePolicy, &'a str)>,
-    namespaces: Map<String, Value>,
-    configs: Map<String, Value>,
-    deployments: Map<String, Value>,
+    manifest: Manifest,
+    /// The first file that names the release.
+    release_file: Option<&'a str>,
+    /// The labels in use, by type.
+    labels: BTreeSet<(&'static str, String)>,
     /// The file of each secret, config and deployment, by type and full name.
     sources: BTreeMap<(&'static str, String), &'a str>,
 }
 
 impl<'a> Merged<'a> {
     fn add(&mut self, file: &'a LoadedFile) -> Result<(), CliError> {
-        let LoadedManifest { manifest, json, .. } = &file.manifest;
-        // A file can be a single deployment without `deployments` around it.
-        let value = |section: &str, label: &str| json.get(section).map_or(Some(json), |entries| entries.get(label)).cloned();
+        let manifest = &file.manifest.manifest;
         if let Some(release) = &manifest.release {
             self.claim_release(release, &file.name)?;
         }
         for entry in &manifest.namespaces {
             // Each file can name the namespaces that it uses.
-            self.namespaces.insert(entry.name.to_string(), Value::Null);
+            if self.labels.insert(("namespace", entry.name.to_string())) {
+                self.manifest.namespaces.push(NamespaceEntry { label: entry.name.to_string(), name: entry.name.clone() });
+            }
         }
         for secret in file.manifest.secret_names() {
             self.claim("secret", secret.to_string(), &file.name)?;
         }
         for entry in &manifest.configs {
             self.claim("config", format!("{}/{}", entry.namespace, entry.name), &file.name)?;
-            insert(&mut self.configs, &entry.label, &file.name, value("configs", &entry.label));
+            let label = self.free_label("config", &entry.label, &file.name);
+self.manifest.configs.push(ConfigEntry { label, ..entry.clone() });
         }
         for entry in &manifest.deployments {
             self.claim("deployment", format!("{}/{}", entry.spec.namespace, entry.spec.name), &file.name)?;
-            insert(&mut self.deployments, &entry.label, &file.name, value("deployments", &entry.label));
+            let label = self.free_label("deployment", &entry.label, &file.name);
+self.manifest.deployments.push(DeploymentEntry { label, ..entry.clone() });
         }
         Ok(())
     }
 
-    fn claim_release(&mut self, release: &'a ReleasePolicy, file: &'a str) -> Result<(), CliError> {
-        let (first, other) = *self.release.get_or_insert((release, file));
-        if first == release {
+    fn claim_release(&mut self, release: &ReleasePolicy, file: &'a str) -> Result<(), CliError> {
+        let other = *self.release_file.get_or_insert(file);
+        if self.manifest.release.get_or_insert_with(|| release.clone()) == release {
             return Ok(());
         }
         Err(CliError::Failed {
@@ -150,26 +144,14 @@ impl<'a> Merged<'a> {
         })
     }
 
-    fn into_json(self) -> Value {
-        let mut json = Map::new();
-        if let Some((release, _)) = self.release {
-            json.insert("release".to_owned(), ring_api::manifest::release_to_manifest(release));
+    /// Labels have a meaning only in their file, so two files can use the same one.
+    fn free_label(&mut self, kind: &'static str, label: &str, file: &str) -> String {
+        let mut free = label.to_owned();
+        while !self.labels.insert((kind, free.clone())) {
+            free = format!("{free} ({file})");
         }
-        for (section, entries) in [("namespaces", self.namespaces), ("configs", self.configs)] {
-            if !entries.is_empty() {
-                json.insert(section.to_owned(), entries.into());
-            }
-        }
-        // Older servers reject a manifest without `deployments`.
-        json.insert("deployments".to_owned(), self.deployments.into());
-        json.into()
+        free
     }
-}
-
-/// Inserts an entry. Labels have a meaning only in their file, so two files can use the same one.
-fn insert(entries: &mut Map<String, Value>, label: &str, file: &str, value: Option<Value>) {
-    let label = if entries.contains_key(label) { format!("{label} ({file})") } else { label.to_owned() };
-    entries.insert(label, value.unwrap_or_default());
 }
 
 #[cfg(test)]
@@ -180,10 +162,10 @@ mod tests {
 
     fn file(name: &str, text: &str) -> LoadedFile {
         let tree = Node::from_yaml(text).unwrap();
-        let (manifest, json) = (Manifest::from_tree(&tree).unwrap(), tree.to_json());
+        let manifest = Manifest::from_tree(&tree).unwrap();
         LoadedFile {
             name: name.to_owned(),
-            manifest: LoadedManifest { manifest, json, warnings: vec!["check it".to_owned()], ..LoadedManifest::default() },
+            manifest: LoadedManifest { manifest, warnings: vec!["check it".to_owned()], ..LoadedManifest::default() },
         }
     }
 
@@ -199,7 +181,7 @@ mod tests {
         let names: Vec<_> =
             merged.manifest.deployments.iter().map(|one| format!("{}/{}", one.spec.namespace, one.spec.name)).collect();
         assert_eq!(names, ["shop/web", "staging/web", "shop/api"]);
-        assert_eq!(merged.json["deployments"]["web (b.yaml)"]["replicas"], 2);
+        assert_eq!(merged.manifest.to_json()["deployments"]["web (b.yaml)"]["replicas"], 2);
         assert_eq!((merged.manifest.namespaces.len(), merged.manifest.configs.len()), (2, 1));
         assert_eq!(merged.warnings[0], "a.yaml: check it");
     }

@@ -25,7 +25,7 @@ use std::collections::BTreeSet;
 use clap::Args;
 use ring_api::client::{ApplyOptions, Client};
 use ring_api::manifest::Manifest;
-use ring_api::model::{AppliedRelease, ApplyDetails, ApplyReply, Deployment, Outdated};
+use ring_api::model::{AppliedRelease, ApplyReply, Deployment, Outdated, Warning};
 use ring_types::{Kind, Span};
 
 use files::ManifestArgs;
@@ -46,7 +46,6 @@ use crate::context::Context;
 use crate::error::{CliError, Exit};
 use crate::format::{Format, ListFormat};
 use crate::output::{Reply, print_note, print_warning};
-use crate::released::reruns;
 use crate::resolve::Named;
 use crate::time::parse_duration;
 
@@ -136,19 +135,19 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
     // The preparation has taken over Ctrl-C, so the signal no longer ends the process.
     let handles_interrupt = prepare::has_local_work(&loaded);
     let sending = Box::pin(send(&client, &args, &mut loaded, &options));
-    let details = if handles_interrupt { until_interrupt("the manifest may be applied", sending).await } else { sending.await }?;
+    let reply = if handles_interrupt { until_interrupt("the manifest may be applied", sending).await } else { sending.await }?;
     loaded.project.iter().try_for_each(|project| project::remember(context, project))?;
-    let (reply, print_line) = (&details.reply, line_printer(format));
+    let (reply, print_line) = (&reply, line_printer(format));
     print_applied(&loaded.manifest, reply, print_line)?;
-    let repeated = details.reruns.as_deref().filter(|_| details.release.is_none()).unwrap_or_default();
+    let repeated = reply.reruns.as_deref().filter(|_| reply.release.is_none()).unwrap_or_default();
     for job in reply.deployments.iter().filter(|one| repeated.contains(&one.id)) {
         print_line(&format!("deployment {} runs again (id {})", full_name(job), job.id))?;
     }
-    print_secrets(&loaded, &details, print_line)?;
-    details.release.iter().flat_map(release::applied_lines).try_for_each(|line| print_line(&line))?;
+    print_secrets(&loaded, reply, print_line)?;
+    reply.release.iter().flat_map(release::applied_lines).try_for_each(|line| print_line(&line))?;
     print_next_runs(&client, &loaded.manifest, reply, print_line).await?;
     routes::print_routes(&client, &loaded.manifest, print_line).await?;
-    let (end, result) = wait(&client, &args, &loaded, &details).await?;
+    let (end, result) = wait(&client, &args, &loaded, reply).await?;
     if args.wait && result.is_ok() {
         open_ends::warn(&loaded, &end.deployments);
     }
@@ -156,13 +155,13 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
     if loaded.project.is_some() {
         ports::print_ports(&client, &end.deployments, print_line).await?;
     }
-    print_result(format, &details, &end)?;
+    print_result(format, reply, &end)?;
     result
 }
 
 fn print_request(args: &ApplyArgs, loaded: &LoadedManifest) -> Result<(), CliError> {
     if args.verbose {
-        crate::output::print_stderr(&load::redacted_yaml(&loaded.json)?);
+        crate::output::print_stderr(&load::redacted_yaml(&loaded.manifest)?);
     }
     Ok(())
 }
@@ -173,13 +172,15 @@ async fn send(
     args: &ApplyArgs,
     loaded: &mut LoadedManifest,
     options: &ApplyOptions,
-) -> Result<ApplyDetails, CliError> {
-    prepare::write_secrets(client, loaded, options).await?;
+) -> Result<ApplyReply, CliError> {
+    prepare::secrets::add(client, loaded, options).await?;
     print_request(args, loaded)?;
-    if args.rerun {
-        return Box::pin(reruns::apply_and_rerun(client, loaded, options)).await;
-    }
-    release::apply(client, loaded, options).await
+    let mut options = options.clone();
+    options.rerun = args.rerun;
+    let reply = release::apply(client, loaded, &options).await;
+    // Later plans need no values.
+    loaded.manifest.secret_values.clear();
+    reply
 }
 
 /// The end of the wait, and the result of the command.
@@ -190,9 +191,8 @@ async fn wait(
     client: &Client,
     args: &ApplyArgs,
     LoadedManifest { manifest, project, .. }: &LoadedManifest,
-    details: &ApplyDetails,
+    reply: &ApplyReply,
 ) -> Result<Waited, CliError> {
-    let reply = &details.reply;
     let groups = if args.detach { DeploymentGroups::default() } else { unchanged::group(client, &reply.deployments).await? };
     // The tags of a project are already compared.
     if let Some(note) =
@@ -203,7 +203,7 @@ async fn wait(
     match (args.wait, args.detach) {
         (true, _) => {
             let output = if args.logs { JobOutput::follow(client, &jobs(manifest, &groups.active)) } else { JobOutput::none() };
-            wait_done(client, manifest, details.release.as_ref(), groups, output, args.timeout).await
+            wait_done(client, manifest, reply.release.as_ref(), groups, output, args.timeout).await
         }
         (_, true) => Ok((WaitEnd::default(), Ok(Reply::default()))),
         _ => wait_started(client, groups, args.timeout).await,
@@ -269,7 +269,7 @@ fn jobs(manifest: &Manifest, active: &[WaitTarget]) -> Vec<WaitTarget> {
 /// Shows the changes that the server would make.
 async fn dry_run(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions, format: Format) -> Result<Reply, CliError> {
     let details = release::plan(client, loaded, options).await?;
-    let (warning_lines, counts) = (warnings(&details.plan), outcome_summary(&details.plan));
+    let (warning_lines, counts) = (warnings(&details), outcome_summary(&details));
     let reply = Reply::view(PlanView(details), format).warn(warning_lines);
     Ok(reply.note(format!("{counts} (dry run: nothing was changed)")))
 }
@@ -284,15 +284,14 @@ fn offline_reply(manifest: &Manifest) -> Reply {
     Reply::lines(manifest.deployments.iter().map(line).chain(configs).collect()).warn(warnings.collect::<Vec<_>>())
 }
 
-fn local_warnings<'a>(label: &'a str, warnings: &'a [String]) -> impl Iterator<Item = String> + 'a {
+fn local_warnings<'a>(label: &'a str, warnings: &'a [Warning]) -> impl Iterator<Item = String> + 'a {
     warnings.iter().map(move |warning| format!("{label}: {warning}"))
 }
 
-/// Prints a line for each object, and the warnings of the client and the server without duplicates.
+/// Prints a line for each object, and the warnings without duplicates.
 fn print_applied(manifest: &Manifest, reply: &ApplyReply, print_line: PrintLine) -> Result<(), CliError> {
-    let local = manifest.deployments.iter().flat_map(|entry| local_warnings(&entry.label, &entry.warnings));
-    let remote = reply.deployments.iter().flat_map(|applied| local_warnings(&applied.label, &applied.warnings));
-    for line in local.chain(remote).collect::<BTreeSet<_>>() {
+    let warnings = reply.deployments.iter().flat_map(|applied| local_warnings(&applied.label, &applied.warnings));
+    for line in warnings.collect::<BTreeSet<_>>() {
         print_warning(&line);
     }
     for applied in &reply.deployments {
@@ -306,8 +305,8 @@ fn print_applied(manifest: &Manifest, reply: &ApplyReply, print_line: PrintLine)
     Ok(())
 }
 
-/// An older cluster stores secrets in requests of their own, whose replies do not show a change.
-fn print_secrets(loaded: &LoadedManifest, details: &ApplyDetails, print_line: PrintLine) -> Result<(), CliError> {
+/// Large secrets have requests of their own, whose replies do not show a change.
+fn print_secrets(loaded: &LoadedManifest, details: &ApplyReply, print_line: PrintLine) -> Result<(), CliError> {
     for name in loaded.secret_names() {
         let applied = details.secrets.iter().find(|one| name.is(&one.namespace, &one.name));
         let change = applied.map_or("", |one| if one.changed { " (new value)" } else { " (unchanged)" });

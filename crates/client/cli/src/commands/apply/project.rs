@@ -6,8 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use ring_api::client::Client;
+use ring_api::manifest::Defaults;
 use ring_api::model::Deployment;
 use ring_config::write_private;
+use ring_types::Permission;
 
 use super::loaded::ComposeProject;
 use super::prepare::deployed::current;
@@ -17,7 +19,6 @@ use crate::context::Context;
 use crate::env::is_ci;
 use crate::error::{CliError, Exit, io_message};
 use crate::output::print_warning;
-use crate::released::continuity::check_earlier_namespace;
 use crate::text::first_names;
 
 /// The folders that this workstation has applied, by cluster and namespace.
@@ -77,6 +78,35 @@ pub(crate) async fn check_namespace(context: &Context, client: &Client, project:
         format!("namespace '{namespace}' has the name of this folder, but may belong to another project, because {reason}"),
         format!("for a separate project, write another `name:` in the Compose file; for the same project, add: -n {namespace}"),
     ))
+}
+
+/// Rejects a new, empty namespace if the data of the project is in the default one, where `ring convert` once put projects
+/// without a name.
+async fn check_earlier_namespace(
+    context: &Context,
+    client: &Client,
+    project: &ComposeProject,
+) -> Result<(), CliError> {
+    let (namespace, manifest) = (&project.loaded.namespace, project.loaded.manifest.to_json());
+    let has_its_data = |one: &&Deployment| {
+        let mut mounts = manifest["deployments"][&one.name]["volumes"].as_array().into_iter().flatten();
+        mounts.any(|new| {
+            one.volumes.iter().any(|old| old.permission == Permission::ReadWrite && new["destination"] == old.destination)
+        })
+    };
+    for earlier in BTreeSet::from([Defaults::default().namespace, context.namespace(None)]) {
+        if let Some(found) = current(client, &earlier).await?.iter().find(has_its_data) {
+            return Err(CliError::wait_ended(
+                Exit::Conflict,
+                format!(
+                    "this folder selects the empty namespace '{namespace}', but '{earlier}/{}' may have its data",
+                    found.name
+                ),
+                format!("to use that data, always add: -n {earlier}; for a separate project, add once: -n {namespace}"),
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// A project that only gains or only loses services is the same one, and so is one that keeps most of them.

@@ -2,13 +2,12 @@
 
 use clap::Args;
 use ring_api::client::{ApplyOptions, Client};
-use ring_api::manifest::{ManifestError, Manifest, release_to_manifest};
-use ring_api::model::{AppliedRelease, ApplyDetails, PlanDetails, ReleaseEffect};
+use ring_api::manifest::Manifest;
+use ring_api::model::{AppliedRelease, ApplyReply, PlanReply, ReleaseEffect, WarningKind, Warnings};
 use ring_types::{Name, ReleasePolicy};
-use serde_json::json;
 
+use super::load::in_file;
 use super::loaded::LoadedManifest;
-use crate::commands::release_errors::{explain_old_server, unsupported};
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 
@@ -34,7 +33,7 @@ impl ReleaseArgs {
     /// Writes `--release` into the manifest, and returns the options of the request.
     pub(crate) fn prepare(&self, loaded: &mut LoadedManifest, mut options: ApplyOptions) -> Result<ApplyOptions, CliError> {
         if let Some(name) = &self.release {
-            set_name(loaded, name)?;
+            set_name(&mut loaded.manifest, name)?;
         }
         (options.prune, options.partial) = (self.prune, loaded.project.as_ref().is_some_and(|project| project.is_partial));
         if options.prune && options.partial {
@@ -44,7 +43,6 @@ impl ReleaseArgs {
         if loaded.manifest.release.is_some() {
             options.files.clone_from(&loaded.files);
         }
-        // Older control nodes ignore these parameters, and only the field `release` makes them reject the request.
         let given =
             [("--note", options.note.is_some()), ("--prune", options.prune), ("--if-release", options.if_release.is_some())];
         if let Some((option, _)) = given.into_iter().find(|(_, is_given)| *is_given && loaded.manifest.release.is_none()) {
@@ -59,51 +57,45 @@ impl ReleaseArgs {
     }
 }
 
-fn set_name(loaded: &mut LoadedManifest, name: &Name) -> Result<(), CliError> {
-    // A single deployment without `deployments` around it cannot have the field.
-    if let (None, [only]) = (loaded.json.get("deployments"), loaded.manifest.deployments.as_slice()) {
-        loaded.json = json!({ "deployments": { only.label.as_str(): loaded.json.take() } });
-    }
-    let (on_failure, watch) = loaded.manifest.release.as_ref().map(|old| (old.on_failure, old.watch)).unwrap_or_default();
-    loaded.json["release"] = release_to_manifest(&ReleasePolicy { name: name.clone(), on_failure, watch });
-    let file = format!("manifest with --release {name}");
-    let checked = Manifest::from_json(loaded.json.to_string().as_bytes()).map_err(|error| match error {
-        ManifestError::Syntax { message } => CliError::Syntax { file, message },
-        ManifestError::Invalid(violations) => CliError::Invalid { file, violations },
-    })?;
-    // The rest of the checked manifest has lost the order of the files.
-    loaded.manifest.release = checked.release;
-    Ok(())
+fn set_name(manifest: &mut Manifest, name: &Name) -> Result<(), CliError> {
+    let (on_failure, watch) = manifest.release.as_ref().map(|old| (old.on_failure, old.watch)).unwrap_or_default();
+    manifest.release = Some(ReleasePolicy { name: name.clone(), on_failure, watch });
+    manifest.check_entries().map_err(|error| in_file(&format!("manifest with --release {name}"), error))
 }
 
-pub(crate) async fn apply(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions) -> Result<ApplyDetails, CliError> {
+pub(crate) async fn apply(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions) -> Result<ApplyReply, CliError> {
     let options = &with_repeats(loaded, options);
-    let mut details = client.apply_with(&loaded.body(), &loaded.queue_order(), options).await.map_err(explain_old_server)?;
-    if loaded.manifest.release.is_some() && details.release.is_none() {
-        return Err(unsupported("it has applied the manifest without a release"));
+    let mut reply = client.apply_with(&loaded.manifest.to_json(), &loaded.queue_order(), options).await?;
+    omit_other_profiles(loaded, reply.release.as_mut());
+    for applied in &mut reply.deployments {
+        add_local_warnings(loaded, &applied.label, &mut applied.warnings);
     }
-    omit_other_profiles(loaded, details.release.as_mut());
-    Ok(details)
+    Ok(reply)
 }
 
-pub(crate) async fn plan(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions) -> Result<PlanDetails, CliError> {
+pub(crate) async fn plan(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions) -> Result<PlanReply, CliError> {
     let options = &with_repeats(loaded, options);
-    let mut details = client.plan_with(&loaded.body(), &loaded.queue_order(), options).await.map_err(explain_old_server)?;
-    if loaded.manifest.release.is_some() && details.release.is_none() {
-        return Err(unsupported("its plan lacks the release"));
+    let mut plan = client.plan_with(&loaded.manifest.to_json(), &loaded.queue_order(), options).await?;
+    omit_other_profiles(loaded, plan.release.as_mut());
+    for planned in &mut plan.deployments {
+        add_local_warnings(loaded, &planned.label, &mut planned.warnings);
+        // The server cannot know that an apply stores these secrets too.
+        let is_sent = |name: &str| loaded.secret_names().any(|secret| secret.is(&planned.namespace, name));
+        planned.warnings.retain(|one| one.kind != WarningKind::MissingSecret || !one.subject.as_deref().is_some_and(is_sent));
     }
-    omit_other_profiles(loaded, details.release.as_mut());
-    // The server cannot know that an apply stores these secrets first.
-    for secret in loaded.secret_names() {
-        let missing = format!("secret '{}' does not exist in namespace '{}'", secret.name, secret.namespace);
-        details.plan.deployments.iter_mut().for_each(|one| one.warnings.retain(|warning| !warning.contains(&missing)));
-    }
-    Ok(details)
+    Ok(plan)
+}
+
+/// The request omits some ignored fields, so only the reader of the file can warn about them.
+fn add_local_warnings(loaded: &LoadedManifest, label: &str, warnings: &mut Warnings) {
+    let Some(entry) = loaded.manifest.deployments.iter().find(|entry| entry.label == label) else { return };
+    warnings.retain(|warning| !matches!(warning.kind, WarningKind::IgnoredField | WarningKind::ScheduleStep));
+    warnings.splice(..0, entry.warnings.clone());
 }
 
 fn with_repeats(loaded: &LoadedManifest, options: &ApplyOptions) -> ApplyOptions {
     let mut options = options.clone();
-    options.repeat.clone_from(&loaded.repeats);
+    options.repeat = loaded.repeats.iter().cloned().collect();
     options
 }
 
@@ -122,7 +114,7 @@ pub(super) fn applied_lines(release: &AppliedRelease) -> Vec<String> {
         let fate =
             if one.effect == ReleaseEffect::Kept { "it stays without --prune" } else { "ring deletes it after the success" };
         format!("{} {namespace}/{} has left the manifest; {fate}", one.object, one.name)
-            + &one.warnings.iter().flat_map(|text| ["; ", text]).collect::<String>()
+            + &one.warnings.iter().flat_map(|text| ["; ", &text.text]).collect::<String>()
     });
     [format!("release {number} of {namespace}/{name} {outcome}")].into_iter().chain(left).collect()
 }

@@ -1,6 +1,6 @@
 //! The result of `ring apply` for programs.
 
-use ring_api::model::{Applied, AppliedRelease, ApplyDetails, Deployment, Outdated, Release};
+use ring_api::model::{Applied, AppliedRelease, ApplyReply, Deployment, Outdated, Release};
 use ring_types::ReleaseStatus;
 use serde::Serialize;
 
@@ -64,9 +64,9 @@ impl Row for AppliedDeployment<'_> {
 }
 
 /// Prints the result in a format for programs. People have already seen it.
-pub(super) fn print_result(format: Option<Format>, details: &ApplyDetails, end: &WaitEnd) -> Result<(), CliError> {
+pub(super) fn print_result(format: Option<Format>, reply: &ApplyReply, end: &WaitEnd) -> Result<(), CliError> {
     let Some(format) = format.filter(|format| has_result(Some(*format))) else { return Ok(()) };
-    let (reply, ended) = (&details.reply, &end.deployments);
+    let ended = &end.deployments;
     // A job that runs again has a new id.
     let state = |applied: &Applied| ended.iter().find(|one| one.namespace == applied.namespace && one.name == applied.name);
     let mut all = reply.deployments.clone();
@@ -79,7 +79,7 @@ pub(super) fn print_result(format: Option<Format>, details: &ApplyDetails, end: 
     } else {
         let (status, message) = end.release.as_ref().map(|release| (release.status, release.message.as_str())).unzip();
         let with_end = |applied| ReleaseResult { applied, status, message, rollback: end.rollback.as_ref() };
-        let release = details.release.as_ref().map(with_end);
+        let release = reply.release.as_ref().map(with_end);
         let result = ApplyResult { deployments, outdated: &reply.outdated, revision: reply.revision, release };
         ObjectView(result).render(format, stdout_info())?
     };

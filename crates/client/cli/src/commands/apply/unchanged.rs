@@ -11,7 +11,6 @@ use crate::commands::explain::{exit_summary, summary};
 use crate::commands::wait::WaitTarget;
 use crate::error::CliError;
 use crate::output::{print_note, print_warning};
-use crate::released::verdict::needs_new_command;
 use crate::resolve::Named;
 use crate::time::format_time;
 
@@ -57,7 +56,7 @@ pub(super) async fn group(client: &Client, applied: &[Applied]) -> Result<Deploy
                 ));
                 groups.active.push(watched);
             }
-            (Kind::Worker, _) if needs_new_command(&deployment) => groups.stopped.push(deployment),
+            (Kind::Worker, _) if deployment.verdict.needs_new_command() => groups.stopped.push(deployment),
             _ => groups.active.push(watched),
         }
     }

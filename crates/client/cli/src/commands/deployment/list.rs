@@ -2,7 +2,7 @@
 
 use clap::Args;
 use ring_api::client::{Client, Seen};
-use ring_api::model::{Deployment, ListedDeployment};
+use ring_api::model::Deployment;
 use ring_api::query::DeploymentQuery;
 use ring_types::{DeploymentStatus, Kind};
 
@@ -45,20 +45,19 @@ pub(crate) async fn run(client: &Client, args: List) -> Result<Reply, CliError> 
         name: None,
     };
     // The REST API filters only by labels with a value.
-    let select = |mut all: Vec<ListedDeployment>| {
-        all.retain(|one| args.labels.iter().all(|(key, value)| value.is_some() || one.deployment.labels.contains_key(key)));
-        all.sort_by_key(|one| (one.deployment.created_at, one.deployment.id));
-        all
+    let select = |mut all: Vec<Deployment>| {
+        all.retain(|one| args.labels.iter().all(|(key, value)| value.is_some() || one.labels.contains_key(key)));
+        sorted(all)
     };
     // A script can configure a proxy with this output.
     let client = &client.clone().sending_no_traffic(!args.output.format().is_for_programs());
     if args.output.watch {
         let mut seen = Seen::default();
         let next =
-            async || client.changed_verdicts(&query, &mut seen).await.map(|found| found.map(|list| ListView(select(list))));
+            async || client.changed_deployments(&query, &mut seen).await.map(|found| found.map(|list| ListView(select(list))));
         return watch(args.output.format(), next).await;
     }
-    let found = select(client.listed_deployments(&query).await?);
+    let found = select(client.deployments(&query).await?);
     let warnings = if found.is_empty() { unknown(client, &query).await } else { Vec::new() };
     Ok(Reply::view(ListView(found), args.output.format()).warn(warnings))
 }

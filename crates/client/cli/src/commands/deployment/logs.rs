@@ -20,7 +20,6 @@ use crate::commands::scheduled::latest_run_or_self;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::output::{Reply, is_stdout_terminal, print_warning, stdout_info};
-use crate::released::logs::read_newest;
 use crate::resolve::Named;
 use crate::time::{parse_duration, parse_since};
 use printer::{Printer, gap_message};
@@ -94,7 +93,6 @@ pub(crate) async fn run(client: &Client, args: Logs) -> Result<Reply, CliError> 
     if args.delete {
         return Targets::for_deletion(client, namespace, &args.deployments).await?.delete(client).await;
     }
-    // Older control nodes would ignore these filters in a stream, but they reject a search.
     let is_search = args.all || args.until.is_some() || args.grep.is_some();
     match args.deployments.as_slice() {
         [reference] if !is_search => {
@@ -201,9 +199,6 @@ async fn read(client: &Client, deployment: &Deployment, query: &LogQuery, printe
                 printer.line_after_warning(line)?;
             }
             Ok(Some(LogItem::Gap(gap))) => gaps.record_gap(&gap).iter().for_each(|text| print_warning(text)),
-            Ok(None) if !has_started && !query.follow && deployment.indexes.is_none() => {
-                return read_newest(client, id, query, printer).await;
-            }
             Ok(None) => return gaps.finish(),
             Err(error) if has_started && query.follow && error.status() == Some(404) => {
                 let Some(next) = successor(client, deployment, id).await else { return gaps.finish() };
@@ -228,7 +223,7 @@ mod tests {
 
     fn gap(instance: u128) -> LogGap {
         let reason = "its node is not connected".to_owned();
-        LogGap { instance: InstanceId(uuid::Uuid::from_u128(instance)), node: "host-2".to_owned(), reason }
+        LogGap { instance: InstanceId(uuid::Uuid::from_u128(instance)), node: "host-2".to_owned(), reason, deleted: false }
     }
 
     #[test]

@@ -66,10 +66,6 @@ impl DeploymentArg {
         Ok(current)
     }
 
-    /// Finds the deployment, with its complete specification.
-    pub(super) async fn find_details(&self, client: &Client) -> Result<DeploymentDetails, CliError> {
-        find_details(client, self.scope.as_deref(), &self.id).await
-    }
 }
 
 /// Finds the version that serves. An id selects its own version, also a failed one.
@@ -96,34 +92,15 @@ pub(crate) async fn find_in(client: &Client, namespace: Option<&str>, reference:
     find_for(client, namespace, reference, Purpose::Use).await
 }
 
-/// Like [`find_in`], with the complete specification.
-pub(crate) async fn find_details(
-    client: &Client,
-    namespace: Option<&str>,
-    reference: &str,
-) -> Result<DeploymentDetails, CliError> {
-    look_up(client, namespace, reference, Purpose::Use).await
-}
-
-/// Finds a deployment for any command.
+/// Finds an id directly, a full name in its namespace, and anything else among the deployments of one or all namespaces.
 pub(crate) async fn find_for(
     client: &Client,
     namespace: Option<&str>,
     reference: &str,
     purpose: Purpose,
 ) -> Result<Deployment, CliError> {
-    Ok(look_up(client, namespace, reference, purpose).await?.deployment)
-}
-
-/// Finds an id directly, a full name in its namespace, and anything else among the deployments of one or all namespaces.
-async fn look_up(
-    client: &Client,
-    namespace: Option<&str>,
-    reference: &str,
-    purpose: Purpose,
-) -> Result<DeploymentDetails, CliError> {
     if let Ok(id) = reference.parse::<DeploymentId>() {
-        return match client.deployment_details(id).await {
+        return match client.deployment(id).await {
             Err(error) if error.status() == Some(404) => {
                 Err(CliError::NotFound { kind: "deployment", wanted: reference.to_owned(), near: None })
             }
@@ -148,5 +125,5 @@ async fn look_up(
         }
         Err(error) => return Err(error),
     };
-    Ok(client.deployment_details(id).await?)
+    Ok(client.deployment(id).await?)
 }

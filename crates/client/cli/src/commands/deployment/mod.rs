@@ -82,7 +82,7 @@ pub(crate) async fn run(context: &Context, command: DeploymentCommand) -> Result
     match command {
         DeploymentCommand::List(args) => list::run(&client, args).await,
         DeploymentCommand::Inspect(args) => {
-            let found = args.deployment.find_details(&client).await?;
+            let found = args.deployment.find(&client).await?;
             inspect::show(&client, found, args.output.format).await
         }
         DeploymentCommand::Delete(args) => delete::run(&client, args).await,

@@ -1,12 +1,9 @@
 //! `ring deployment rerun`: runs a finished job again.
 
 use clap::Args;
-use ring_api::client::{Client, ClientError};
-use ring_api::errors::ErrorCode;
-use ring_api::manifest::reply_to_manifest;
+use ring_api::client::Client;
 use ring_api::model::{ApplyReply, Deployment};
 use ring_types::{DeploymentStatus, Kind, Span};
-use serde_json::{Map, Value};
 
 use super::indexes::check_parallel;
 use super::lookup::DeploymentArg;
@@ -73,7 +70,7 @@ fn mixed_builds(job: &Deployment) -> Option<String> {
 }
 
 /// Runs a finished job again, with the same specification.
-pub(crate) async fn rerun_job(client: &Client, job: &Deployment) -> Result<ApplyReply, CliError> {
+async fn rerun_job(client: &Client, job: &Deployment) -> Result<ApplyReply, CliError> {
     let name = job.full_name();
     let rejected = |message: String, hint: String| CliError::Failed { message, details: Vec::new(), hint: Some(hint) };
     if job.kind == Kind::Worker {
@@ -84,50 +81,14 @@ pub(crate) async fn rerun_job(client: &Client, job: &Deployment) -> Result<Apply
         let hint = format!("wait for it with: ring deployment wait {name}; or stop it with: ring deployment delete {name}");
         return Err(rejected(format!("job '{name}' has not finished: it is {}", job.status), hint));
     }
-    match client.restart_deployment(job.id).await {
-        // Older control nodes can only restart workers.
-        Err(ClientError::Problem(problem)) if problem.is(ErrorCode::ObjectState) && job.run.is_none() => {}
-        other => return Ok(other?),
-    }
-    if job.config.username.is_some() {
-        let hint = "run it again with: ring apply -f FILE --force".to_owned();
-        return Err(rejected(format!("job '{name}' has a registry password, which this older control node cannot reuse"), hint));
-    }
-    Ok(client.apply(&manifest(job), true).await?)
-}
-
-/// Creates a manifest with only this job.
-fn manifest(job: &Deployment) -> Value {
-    let mut deployments = Map::new();
-    deployments.insert(job.name.clone(), reply_to_manifest(job).into());
-    serde_json::json!({ "deployments": deployments })
+    Ok(client.restart_deployment(job.id).await?)
 }
 
 #[cfg(test)]
 mod tests {
-    use ring_api::manifest::Manifest;
-    use ring_types::{EnvValue, OnNodeLoss, RuntimeKind};
 
     use super::*;
     use crate::commands::fixtures;
-
-    #[test]
-    fn a_job_converts_to_an_equivalent_manifest() {
-        let job = Deployment {
-            timeout: Some(Span::seconds(90)),
-            retries: 2,
-            stop_grace: Some(Span::seconds(3)),
-            on_node_loss: Some(OnNodeLoss::Reschedule),
-            ..fixtures::job()
-        };
-        let read = Manifest::from_json(manifest(&job).to_string().as_bytes()).unwrap();
-        let spec = &read.deployments[0].spec;
-        assert_eq!((spec.namespace.as_str(), spec.name.as_str(), spec.kind), ("production", "migrate", Kind::Job));
-        assert_eq!((&spec.command, &spec.labels, &spec.resources), (&job.command, &job.labels, &job.resources));
-        assert_eq!(spec.environment["DATABASE_URL"], EnvValue::Secret("database-url".into()));
-        assert_eq!((spec.timeout, spec.retries, spec.stop_grace), (job.timeout, 2, Span::seconds(3)));
-        assert_eq!((spec.on_node_loss, spec.restart, &spec.placement), (OnNodeLoss::Reschedule, job.restart, &job.placement));
-    }
 
     #[test]
     fn only_a_tag_can_give_the_failed_indexes_another_build() {
@@ -136,40 +97,4 @@ mod tests {
         assert_eq!((warning("app@sha256:ab"), warning("")), (None, None));
     }
 
-    #[test]
-    fn allowed_namespaces_are_kept() {
-        let mut job = fixtures::job();
-        job.allow_from = vec!["shop".to_owned()];
-        let read = Manifest::from_json(manifest(&job).to_string().as_bytes()).unwrap();
-        assert_eq!(read.deployments[0].spec.allow_from, ["shop"]);
-    }
-
-    #[test]
-    fn routes_are_kept() {
-        let read = |json: &str| Manifest::from_json(json.as_bytes()).unwrap().deployments.remove(0).spec;
-        let before = read(r#"{"deployments": {"w": {"image": "i", "routes": [{"host": "a.test", "port": 80, "tls": false}]}}}"#);
-        let worker = Deployment { options: (&before).into(), ..fixtures::worker() };
-        assert_eq!(read(&manifest(&worker).to_string()).routes, before.routes);
-    }
-
-    #[test]
-    fn a_process_has_no_image() {
-        let job = Deployment { runtime: RuntimeKind::Process, image: String::new(), ..fixtures::job() };
-        assert!(Manifest::from_json(manifest(&job).to_string().as_bytes()).is_ok());
-    }
-
-    #[test]
-    fn options_of_jobs_and_containers_are_kept() {
-        let original = serde_json::json!({ "deployments": { "migrate": {
-            "name": "migrate", "namespace": "production", "kind": "job", "image": "a:1", "schedule": "0 2 * * *",
-            "completions": 9, "parallelism": 2, "max_failed": 0, "concurrency": "db", "gpus": 1, "devices": ["/dev/a:/dev/b:r"],
-            "cap_add": ["NET_ADMIN"], "cap_drop": ["ALL"], "ulimits": { "memlock": -1 }, "shm_size": "64Mi", "read_only": true,
-            "sysctls": { "net.core.somaxconn": "9" }, "extra_hosts": { "db": "::1" }, "tmpfs": ["/a", "/b:size=1m"],
-        } } });
-        let read = |json: &Value| Manifest::from_json(json.to_string().as_bytes()).unwrap().deployments.remove(0).spec;
-        let before = read(&original);
-        let after = read(&manifest(&Deployment { options: (&before).into(), ..fixtures::job() }));
-        assert_eq!((after.schedule, after.parallel), (before.schedule, before.parallel));
-        assert_eq!((after.concurrency, after.container), (before.concurrency, before.container));
-    }
 }

@@ -2,7 +2,6 @@
 
 use clap::Args;
 use ring_api::client::Client;
-use ring_api::manifest::reply_to_manifest;
 use ring_api::model::{ApplyOutcome, Deployment, Manner, PlanReply, PlannedDeployment};
 use ring_types::Kind;
 use serde_json::{Map, json};
@@ -36,8 +35,7 @@ pub(crate) async fn run(client: &Client, args: Scale) -> Result<Reply, CliError>
             same if same == replicas => format!("deployment {full_name} has {} already", counted(replicas, "replica")),
             before => format!("deployment {full_name} scaled from {before} to {replicas}"),
         });
-        let details = client.deployment_details(worker.id).await?;
-        let mut specification = details.manifest.unwrap_or_else(|| reply_to_manifest(&details.deployment));
+        let mut specification = worker.manifest.unwrap_or_default();
         if specification.insert("replicas".to_owned(), replicas.into()).is_some_and(|before| before == "all") {
             return Err(needs_manifest(&full_name, "replicas: all runs one instance on each matching node"));
         }
@@ -47,7 +45,7 @@ pub(crate) async fn run(client: &Client, args: Scale) -> Result<Reply, CliError>
     }
     let manifest = json!({ "deployments": deployments });
     if let Some(name) = other_change(&client.plan(&manifest, false).await?) {
-        return Err(needs_manifest(&name, "this release of ring does not know all its settings"));
+        return Err(needs_manifest(&name, "another request has just changed it"));
     }
     let applied = client.apply(&manifest, false).await?.deployments;
     // Only the control node knows whether a new instance can start without its data.
@@ -112,7 +110,6 @@ fn other_change(plan: &PlanReply) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use ring_api::manifest::Manifest;
     use ring_types::Autoscale;
 
     use super::*;
@@ -132,16 +129,6 @@ mod tests {
         for wrong in [&["web"][..], &["web=x"], &["web", "many"], &["web=1", "api"], &["web=-1"]] {
             assert!(parse(wrong).unwrap_err().contains("ring scale "), "{wrong:?}");
         }
-    }
-
-    #[test]
-    fn a_worker_converts_to_an_equivalent_specification() {
-        let mut specification = reply_to_manifest(&worker());
-        specification.insert("replicas".to_owned(), 5.into());
-        let text = json!({ "deployments": { "api": specification } }).to_string();
-        let read = Manifest::from_json(text.as_bytes()).unwrap();
-        let spec = &read.deployments[0].spec;
-        assert_eq!((spec.replicas, spec.kind, spec.restart), (5, Kind::Worker, worker().restart));
     }
 
     #[test]

@@ -12,7 +12,6 @@ use crate::commands::wait::{START_TIMEOUT, Until, Wait, WaitTarget};
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::output::{Reply, print_data, print_note, print_warning};
-use crate::released::verdict::needs_new_command;
 use crate::resolve::Named;
 use crate::time::parse_duration;
 
@@ -65,7 +64,7 @@ async fn start(client: &Client, args: &Start, reference: &str) -> Result<WaitTar
     let reply = client.start_deployment(deployment.id, &request).await?;
     let has_effect = reply.deployments.iter().any(|one| one.outcome != ApplyOutcome::Unchanged);
     let name = deployment.full_name();
-    if !has_effect && !deployment.is_stopped() && needs_new_command(&deployment) {
+    if !has_effect && !deployment.is_stopped() && deployment.verdict.needs_new_command() {
         let hint = format!("restart it with: ring deployment restart {name}");
         return Err(explain(client, &deployment, true).await.with_hint(hint).into());
     }

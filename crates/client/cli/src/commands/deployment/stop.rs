@@ -174,7 +174,7 @@ mod tests {
     use crate::commands::fixtures::{job, worker};
 
     fn stopped(state: InstanceState) -> Deployment {
-        let mut worker = Deployment { reason: Some("stopped".into()), conditions: Vec::new(), ..worker() };
+        let mut worker = Deployment { reason: Some(ring_types::Reason::Stopped), conditions: Vec::new(), ..worker() };
         worker.instances.iter_mut().for_each(|instance| instance.status = state);
         worker
     }

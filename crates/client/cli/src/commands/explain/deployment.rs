@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 
 use ring_api::client::Client;
-use ring_api::model::{Deployment, ExitStatus, HealthCheckStatus, Instance};
+use ring_api::model::{Deployment, ExitStatus, HealthCheckStatus, Instance, Cause, Phase};
 use ring_api::query::{HealthCheckQuery, LogQuery};
-use ring_types::{DeploymentStatus, InstanceId, Kind, StopCause};
+use ring_types::{DeploymentStatus, InstanceId, Kind, StopCause, Reason};
 
 use super::indexes;
 use crate::commands::scheduled::start_hint;
 use crate::commands::wait::goal::{has_start_problem, is_successful, last_crash};
 use crate::error::CliError;
-use crate::released::verdict::{has_no_matching_node, is_worker_done, needs_user_action};
 use crate::resolve::Named;
 use crate::rows::status_word;
 use crate::text::in_words;
@@ -78,7 +77,7 @@ pub(crate) async fn start_warnings(client: &Client, deployments: &[Deployment]) 
 /// `has crashed: exit code 1 after 20ms on host-1; ring restarts it`
 fn crash_summary(deployment: &Deployment, exit: &ExitStatus) -> String {
     // The exit status of an instance that a health check has stopped does not show the cause.
-    let check = deployment.message.as_deref().filter(|_| deployment.reason.as_deref() == Some("unhealthy"));
+    let check = deployment.message.as_deref().filter(|_| deployment.reason == Some(Reason::Unhealthy));
     let is_last = deployment.restart.max == 0 || deployment.status.is_final();
     let next = if is_last { "its restart policy allows no further start" } else { "ring restarts it" };
     format!("has crashed: {}; {}", describe_exit(exit), check.unwrap_or(next))
@@ -147,7 +146,7 @@ pub(crate) fn state_summary(deployment: &Deployment) -> String {
         Kind::Worker => format!(", {} of {} ready", ready(deployment), deployment.desired_replicas),
         Kind::Job => deployment.indexes.map(|counts| format!(", {}", indexes::progress(counts))).unwrap_or_default(),
     };
-    let reason = deployment.message.clone().or_else(|| deployment.reason.as_deref().map(in_words));
+    let reason = deployment.message.clone().or_else(|| deployment.reason.map(|reason| in_words(reason.as_str())));
     let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
     format!("{}{replicas}{reason}", deployment.status)
 }
@@ -198,9 +197,9 @@ fn further_cause(deployment: &Deployment, facts: &str) -> Option<String> {
     // The facts of a parallel job are counts, not its exit status.
     let exit = deployment.exit_status.as_ref().filter(|_| deployment.indexes.is_none());
     let Some(message) = deployment.message.as_deref() else {
-        let names_the_exit = |reason: &str| exit.is_some() && matches!(reason, "exit_code" | "signal" | "oom_killed");
-        let reason = deployment.reason.as_deref().filter(|reason| !names_the_exit(reason));
-        return reason.map(in_words).filter(|words| !facts.contains(words));
+        let names_the_exit = |reason: &Reason| exit.is_some() && matches!(reason, Reason::ExitCode | Reason::Signal | Reason::OomKilled);
+        let reason = deployment.reason.filter(|reason| !names_the_exit(reason));
+        return reason.map(|reason| in_words(reason.as_str())).filter(|words| !facts.contains(words));
     };
     let repeated = match exit.map(|exit| (exit.signal, exit.code)) {
         Some((Some(signal), _)) => format!("killed by signal {signal}"),
@@ -221,19 +220,19 @@ fn hint(deployment: &Deployment) -> String {
     match deployment.status {
         _ if deployment.is_scheduled() => start_hint(deployment),
         _ if deployment.is_stopped() => format!("start it with: ring start {name}"),
-        _ if has_no_matching_node(deployment) => "compare its placement and runtime with: ring node list -o wide".to_owned(),
+        _ if deployment.reason == Some(Reason::NoMatchingNode) => "compare its placement and runtime with: ring node list -o wide".to_owned(),
         _ if last_crash(deployment).is_some() => format!("show the complete output with: ring logs {version}"),
-        DeploymentStatus::Failed if deployment.reason.as_deref() == Some("cancelled") => {
+        DeploymentStatus::Failed if deployment.reason == Some(Reason::Cancelled) => {
             format!("run it again with: ring deployment rerun {name}")
         }
-        DeploymentStatus::Pending if deployment.reason.as_deref() == Some("dependency_waiting") => {
+        DeploymentStatus::Pending if deployment.reason == Some(Reason::DependencyWaiting) => {
             format!("it starts automatically after its dependencies; wait for it with: ring deployment wait {}", deployment.id)
         }
         DeploymentStatus::ConfigError if deployment.options.schedule.is_some() => {
             "change the field schedule, then run: ring apply FILE".to_owned()
         }
         DeploymentStatus::Failed
-            if deployment.indexes.is_some_and(|counts| counts.failed > 0) && deployment.reason.as_deref() != Some("replaced") =>
+            if deployment.indexes.is_some_and(|counts| counts.failed > 0) && deployment.reason != Some(Reason::Replaced) =>
         {
             format!("repeat the failed indexes with: ring deployment rerun {name} --failed")
         }
@@ -243,7 +242,7 @@ fn hint(deployment: &Deployment) -> String {
                 deployment.id
             )
         }
-        DeploymentStatus::Pending if needs_user_action(deployment) => {
+        DeploymentStatus::Pending if matches!(deployment.verdict.cause, Some(Cause::DependencyFailed | Cause::DependencyMissing)) => {
             "it starts automatically when its dependency is applied again and succeeds".to_owned()
         }
         DeploymentStatus::ImagePullBackOff if deployment.image.starts_with(ring_types::image::PREFIX) => {
@@ -274,7 +273,7 @@ fn has_crashed(instance: &Instance) -> bool {
 
 /// Returns whether a worker is not ready and has a crashed instance.
 pub(crate) fn is_crashing(deployment: &Deployment) -> bool {
-    deployment.kind == Kind::Worker && !is_worker_done(deployment) && deployment.instances.iter().any(has_crashed)
+    deployment.kind == Kind::Worker && deployment.verdict.phase != Phase::Done && deployment.instances.iter().any(has_crashed)
 }
 
 #[cfg(test)]
@@ -308,8 +307,8 @@ mod tests {
     #[test]
     fn the_state_text_counts_ready_instances() {
         let mut worker = worker();
-        (worker.ready_replicas, worker.reason) = (Some(1), Some("not_ready".into()));
-        assert_eq!(state_summary(&worker), "running, 1 of 3 ready: not ready");
+        (worker.ready_replicas, worker.reason) = (Some(1), Some(Reason::NotPlaced));
+        assert_eq!(state_summary(&worker), "running, 1 of 3 ready: not placed");
         assert_eq!(state_summary(&Deployment { status: DeploymentStatus::Running, ..job() }), "running");
     }
 
@@ -323,21 +322,21 @@ mod tests {
         let exit = job.exit_status.as_mut().unwrap();
         (exit.code, exit.signal, exit.oom_killed, exit.started_at) = (None, None, false, None);
         exit.reason = Some("node_lost".into());
-        job.reason = Some("node_lost".into());
+        job.reason = Some(ring_types::Reason::NodeLost);
         assert_eq!(summary(&job), "failed: node lost on host-1");
     }
 
     #[test]
     fn a_summary_names_the_exit_status_once() {
         for (signal, reason, message, expected) in [
-            (None, "exit_code", None, ""),
-            (None, "exit_code", Some("exited with code 7"), ""),
-            (None, "exit_code", Some("exited with code 7: no such file"), "; no such file"),
-            (None, "exit_code", Some("exited with code 70"), "; exited with code 70"),
-            (Some(9), "signal", Some("killed by signal 9"), ""),
-            (Some(9), "timed_out", None, "; timed out"),
+            (None, Reason::ExitCode, None, ""),
+            (None, Reason::ExitCode, Some("exited with code 7"), ""),
+            (None, Reason::ExitCode, Some("exited with code 7: no such file"), "; no such file"),
+            (None, Reason::ExitCode, Some("exited with code 70"), "; exited with code 70"),
+            (Some(9), Reason::Signal, Some("killed by signal 9"), ""),
+            (Some(9), Reason::Timeout, None, "; timeout"),
         ] {
-            let mut job = Deployment { reason: Some(reason.into()), message: message.map(str::to_owned), ..job() };
+            let mut job = Deployment { reason: Some(reason), message: message.map(str::to_owned), ..job() };
             job.exit_status.as_mut().unwrap().signal = signal;
             assert_eq!(summary(&job), format!("failed: {}{expected}", exit_summary(&job)));
         }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ring_api::model::Deployment;
-use ring_types::{Condition, DeploymentId, DeploymentStatus, Kind};
+use ring_types::{Condition, DeploymentId, DeploymentStatus, Kind, Reason};
 
 use super::indexes;
 use crate::commands::wait::old_instances::{self, OldByWorker};
@@ -92,7 +92,7 @@ pub(crate) struct ProgressLog {
     /// The key `None` stands for all workers.
     steps: BTreeMap<Option<DeploymentId>, Steps>,
     /// The last printed reason of each waiting deployment.
-    reasons: BTreeMap<DeploymentId, String>,
+    reasons: BTreeMap<DeploymentId, Reason>,
     /// The last printed message of each deployment whose image is pulled.
     pulls: BTreeMap<DeploymentId, String>,
     /// The last printed progress of each parallel job, in tenths.
@@ -162,7 +162,7 @@ impl ProgressLog {
     }
 
     fn dependent_line(&mut self, deployment: &Deployment) -> Option<String> {
-        if deployment.reason.as_deref() == Some("dependency_waiting") {
+        if deployment.reason == Some(Reason::DependencyWaiting) {
             self.dependents.insert(deployment.id);
             return None;
         }
@@ -209,18 +209,18 @@ impl ProgressLog {
 
     /// A line whenever the reason of a deployment changes. Among many deployments, only the first with a reason has one.
     fn reason_line(&mut self, deployment: &Deployment) -> Option<String> {
-        let (reason, message) = (deployment.reason.as_ref()?, deployment.message.as_deref()?);
-        let serves = deployment.kind == Kind::Worker && deployment.status == DeploymentStatus::Running && reason != "unproven";
+        let (reason, message) = (deployment.reason?, deployment.message.as_deref()?);
+        let serves = deployment.kind == Kind::Worker && deployment.status == DeploymentStatus::Running && reason != Reason::Unproven;
         let is_known = if self.is_detailed {
             // A crashing version returns to this reason after each restart.
-            self.reasons.get(&deployment.id).is_some_and(|known| known == reason || reason == "rolling_out")
+            self.reasons.get(&deployment.id).is_some_and(|known| *known == reason || reason == Reason::RollingOut)
         } else {
-            self.reasons.values().any(|known| known == reason)
+            self.reasons.values().any(|known| *known == reason)
         };
         if serves || is_known || self.pulls.get(&deployment.id).is_some_and(|pull| pull == message) {
             return None;
         }
-        self.reasons.insert(deployment.id, reason.clone());
+        self.reasons.insert(deployment.id, reason);
         let verb = if message.starts_with("waits ") { "" } else { "waits: " };
         Some(format!("{} {verb}{message}", deployment.full_name()))
     }
@@ -229,7 +229,7 @@ impl ProgressLog {
 #[cfg(test)]
 mod tests {
     use ring_api::model::RolloutPhase;
-    use ring_types::{Dependency, DependencyCondition};
+    use ring_types::{DependencySpec, Prerequisite};
     use uuid::Uuid;
 
     use super::*;
@@ -293,7 +293,7 @@ mod tests {
         let waiting = |n: u128| Deployment {
             id: DeploymentId(Uuid::from_u128(n)),
             status: DeploymentStatus::Pending,
-            reason: Some("not_placed".into()),
+            reason: Some(ring_types::Reason::NotPlaced),
             message: Some("no suitable node".into()),
             ..worker()
         };
@@ -312,11 +312,11 @@ mod tests {
     #[test]
     fn a_dependency_runs_and_its_dependent_starts() {
         let migrate = Deployment { status: DeploymentStatus::Running, ..job() };
-        let depends_on = vec![Dependency { deployment: "migrate".into(), condition: DependencyCondition::Completed }];
+        let depends_on = vec![DependencySpec { deployment: "migrate".into(), condition: Prerequisite::Completed }];
         let starts = Deployment { status: DeploymentStatus::Creating, depends_on, ..worker() };
         let waits = Deployment {
             status: DeploymentStatus::Pending,
-            reason: Some("dependency_waiting".into()),
+            reason: Some(ring_types::Reason::DependencyWaiting),
             message: Some("waits until 'migrate' has completed".into()),
             ..starts.clone()
         };

@@ -13,7 +13,6 @@ use crate::commands::wait::goal::has_own_cause;
 use crate::commands::wait::release::deployments;
 use crate::commands::wait::result::WaitResult;
 use crate::error::{CliError, Exit};
-use crate::released::verdict::{is_named, needs_new_command};
 use crate::resolve::Named;
 use crate::rows::release_title;
 use crate::time::format_time;
@@ -114,9 +113,14 @@ async fn can_undo(client: &Client, release: &Release) -> bool {
     matches!(dry_run, Ok(Ok(reply)) if !reply.changes.is_empty())
 }
 
-/// An automatic rollback can delete the failed version before the client has seen its failure. The message still names it.
+/// An automatic rollback can delete the failed version before the client has seen its failure. The release still names it.
 fn is_cause(member: &ReleaseMember, release: &Release, members: &WaitResult) -> bool {
     is_named(member, release) || members.failed.iter().any(|one| member.id == Some(one.id) && has_failed_itself(one))
+}
+
+/// Whether the release names this member as the cause of its failure.
+fn is_named(member: &ReleaseMember, release: &Release) -> bool {
+    release.failed_member.as_ref() == Some(&member.name)
 }
 
 /// One line for each failed member that is not explained yet, because its result line has no cause.
@@ -127,7 +131,7 @@ fn other_causes(members: &WaitResult, explained: &[DeploymentId]) -> Vec<String>
 
 fn has_failed_itself(deployment: &Deployment) -> bool {
     deployment.rollout == Some(RolloutPhase::Failed)
-        || (needs_new_command(deployment) && deployment.status != DeploymentStatus::Deleted)
+        || (deployment.verdict.needs_new_command() && deployment.status != DeploymentStatus::Deleted)
 }
 
 /// The failed health checks and the last output of a member, and its failure unless the message of the release contains it.

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use clap::{Args, ValueHint};
 use ring_api::client::Client;
-use ring_api::model::{FullIngressSettings, IngressChanges, IngressSettings};
+use ring_api::model::{ConfigureIngress, IngressSettings};
 use ring_types::ingress::{DEFAULT_ACME_DIRECTORY, PortSet};
 
 use crate::commands::secret::read_file;
@@ -53,31 +53,32 @@ pub(crate) struct Configure {
 
 pub(super) async fn run(client: &Client, args: Configure) -> Result<Reply, CliError> {
     let without_empty = |list: Vec<String>| list.iter().map(|one| one.trim().to_owned()).filter(|one| !one.is_empty()).collect();
-    let mut body = IngressChanges::default();
-    body.acme_directory = args.acme_directory;
-    body.acme_email = args.acme_email;
-    body.acme_ca = args.acme_ca.map(|path| if path.is_empty() { Ok(path) } else { read_file(Path::new(&path)) }).transpose()?;
-    body.acme_eab_key_id = args.acme_eab_key_id;
-    body.acme_eab_secret = args.acme_eab_secret;
-    body.dns_check = args.dns_check;
-    body.trusted_proxies = args.trusted_proxies.map(without_empty);
-    body.proxy_protocol = args.proxy_protocol;
-    body.trusted_headers = args.trusted_headers.map(without_empty);
-    body.tcp_ports = args.tcp_ports;
-    body.takeover_ports = args.takeover_ports;
-    if body == IngressChanges::default() {
+    let body = ConfigureIngress {
+acme_directory: args.acme_directory,
+acme_email: args.acme_email,
+acme_ca: args.acme_ca.map(|path| if path.is_empty() { Ok(path) } else { read_file(Path::new(&path)) }).transpose()?,
+acme_eab_key_id: args.acme_eab_key_id,
+acme_eab_secret: args.acme_eab_secret,
+dns_check: args.dns_check,
+trusted_proxies: args.trusted_proxies.map(without_empty),
+proxy_protocol: args.proxy_protocol,
+trusted_headers: args.trusted_headers.map(without_empty),
+tcp_ports: args.tcp_ports,
+takeover_ports: args.takeover_ports,
+};
+    if body == ConfigureIngress::default() {
         return Err(CliError::Usage(
             "name a setting, such as --acme-email; for the current values: ring ingress status".to_owned(),
         ));
     }
-    let settings = client.change_ingress(&body).await?.object;
-    let notice = body.acme_directory.is_some().then(|| acme_notice(&settings.base));
+    let settings = client.configure_ingress(&body).await?.object;
+    let notice = body.acme_directory.is_some().then(|| acme_notice(&settings));
     let kept = if body.tcp_ports.is_some() { kept_routes(client, &settings).await } else { Vec::new() };
     Ok(notice.into_iter().fold(Reply::view(settings, args.output.format).warn(kept), Reply::note))
 }
 
 /// Names the routes that keep a port outside the setting. Not every token can list routes: then there is none.
-pub(super) async fn kept_routes(client: &Client, settings: &FullIngressSettings) -> Vec<String> {
+pub(super) async fn kept_routes(client: &Client, settings: &IngressSettings) -> Vec<String> {
     let Some(allowed) = settings.tcp_ports.as_ref().and_then(|text| text.parse::<PortSet>().ok()) else { return Vec::new() };
     let routes = client.routes(None).await.unwrap_or_default();
     let kept = routes.iter().filter_map(|route| {

@@ -18,11 +18,6 @@ use tokio::time::sleep;
 const MAX_LINE_SIZE: usize = 1 << 20;
 /// Pause between two attempts to read the output of a job.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// Docker deletes whole log files and keeps the newer ones, so at least this many bytes follow a deleted beginning.
-const MIN_KEPT_BY_DOCKER: usize = 1 << 20;
-/// Bytes that Docker stores with each line.
-const DOCKER_LINE_OVERHEAD: usize = 64;
-
 pub(crate) enum OutputItem {
     /// A line with its line break, a part of a very long line, or a last line without a line break.
     Data(LogStream, Vec<u8>),
@@ -53,8 +48,6 @@ pub(super) struct Reader {
 struct Received {
     /// Time and text of the last line or part.
     last: Option<(Option<Timestamp>, String)>,
-    /// The size of all lines in a log file of Docker.
-    stored_size: usize,
     lacks_beginning: bool,
     has_replaced_bytes: bool,
     /// No line has arrived after this gap.
@@ -106,7 +99,6 @@ impl Reader {
     /// Reports what the runtime has deleted before a line, or changed in it.
     async fn check_line(&self, line: &LogLine, received: &mut Received) -> Sent {
         received.gap = None;
-        received.stored_size += line.line.len() + DOCKER_LINE_OVERHEAD;
         if line.gap {
             let of_index = line.index.map(|index| format!(" of index {index}")).unwrap_or_default();
             let message = format!("older output{of_index} was deleted: the runtime limits its size");
@@ -136,9 +128,7 @@ impl Reader {
     /// Returns true if the beginning or the end of the output of an instance is missing.
     async fn lacks_output(&self, instances: &BTreeMap<InstanceId, Received>) -> bool {
         for (id, received) in instances {
-            // Agents of earlier releases also mark the first line of a complete log of Docker 28.
-            let is_credible = self.runtime != Some(RuntimeKind::Docker) || received.stored_size >= MIN_KEPT_BY_DOCKER;
-            if (received.lacks_beginning && is_credible) || (received.gap.is_some() && !self.has_last_line(*id, received).await) {
+            if received.lacks_beginning || (received.gap.is_some() && !self.has_last_line(*id, received).await) {
                 return true;
             }
         }

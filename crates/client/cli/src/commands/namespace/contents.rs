@@ -79,16 +79,8 @@ fn describe(volume: &Volume, statuses: &[VolumeStatus]) -> String {
     )
 }
 
-async fn describe_anonymous(client: &Client, workers: impl Iterator<Item = &Deployment>) -> Result<BTreeSet<String>, CliError> {
-    let mut lines = BTreeSet::new();
-    for worker in workers {
-        let paths = match client.deployment_details(worker.id).await {
-            Err(error) if error.status() == Some(404) => continue,
-            details => details?.anonymous_volumes,
-        };
-        lines.extend(paths.iter().map(|path| format!("  anonymous volume at {path} of {}: no backup", worker.name)));
-    }
-    Ok(lines)
+fn describe_anonymous(worker: &Deployment) -> impl Iterator<Item = String> {
+    worker.anonymous_volumes.iter().map(|path| format!("  anonymous volume at {path} of {}: no backup", worker.name))
 }
 
 fn describe_folders(one: &Deployment) -> impl Iterator<Item = String> {

@@ -115,12 +115,7 @@ pub(crate) async fn test_nodes(client: Client, nodes: &[Node], target: Option<&s
 async fn test_node(client: &Client, node: &Node, target: Option<&str>) -> Result<NodeTest, ClientError> {
     // The test of the tunnels waits for a new peer, whose probes announce its listeners.
     let tunnels = client.tunnels(node.id, true).await?;
-    let paths = match client.check_paths(node.id, target).await {
-        Err(error) if error.status() == Some(404) => {
-            to_model(PathResult::all_untested("the control node is too old; upgrade it"))
-        }
-        other => other?,
-    };
+    let paths = client.check_paths(node.id, target).await?;
     Ok(NodeTest { name: node.name.clone(), tunnels, paths })
 }
 

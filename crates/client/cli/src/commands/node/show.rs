@@ -48,7 +48,7 @@ async fn rows(client: &Client, with_disks: bool) -> Result<Vec<NodeRow>, ClientE
     Ok(nodes.into_iter().map(row).collect())
 }
 
-/// Empty after an error, because older control nodes lack this request.
+/// Empty after an error, because the list also has to appear while agents do not answer.
 async fn disks(client: &Client, node: Option<NodeId>) -> Vec<NodeDisk> {
     client.clone().with_patience(single_attempt(AGENT_TIMEOUT)).node_disks(node).await.unwrap_or_default()
 }

@@ -7,7 +7,6 @@ use ring_api::client::Client;
 use ring_api::model::Release;
 
 use crate::commands::namespaced::NamespaceArg;
-use crate::commands::release_errors::explain_old_server;
 use crate::commands::resource::{Purpose, resolve_name};
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
@@ -41,7 +40,7 @@ pub(super) async fn find(client: &Client, option: Option<&str>, reference: &str,
     if option.is_some_and(|option| Some(option) != namespace) {
         return Err(CliError::Usage(format!("-n and '{reference}' name different namespaces: omit -n")));
     }
-    let mut kept = client.releases(namespace, Some(name)).await.map_err(explain_old_server)?;
+    let mut kept = client.releases(namespace, Some(name)).await?;
     kept.retain(|one| one.name == name);
     if kept.is_empty() {
         let others = client.releases(None, None).await.unwrap_or_default();

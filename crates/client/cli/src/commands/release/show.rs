@@ -8,7 +8,6 @@ use serde::Serialize;
 use super::lookup::{ReleaseArg, find, newest_of_each};
 use crate::commands::namespaced::{NamespaceArg, namespace_warnings};
 use crate::commands::plan::ChangesView;
-use crate::commands::release_errors::explain_old_server;
 use crate::commands::resource::Purpose;
 use crate::commands::watch::{show_list, watch};
 use crate::completion::{NamesOf, names};
@@ -54,7 +53,7 @@ pub(crate) struct Diff {
 pub(super) async fn list(client: &Client, args: List) -> Result<Reply, CliError> {
     let (namespace, format) = (args.scope.as_deref(), args.output.format());
     let Some(name) = &args.name else {
-        let found = newest_of_each(client.releases(namespace, None).await.map_err(explain_old_server)?);
+        let found = newest_of_each(client.releases(namespace, None).await?);
         if args.output.watch {
             return show_list(args.output, async || client.releases(namespace, None).await.map(newest_of_each)).await;
         }

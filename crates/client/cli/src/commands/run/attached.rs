@@ -58,11 +58,9 @@ fn warn_about_input() -> bool {
     has_input
 }
 
-/// A stopped job keeps its exit status and its output. Older clusters can only delete a job.
+/// A stopped job keeps its exit status and its output.
 async fn stop(client: &Client, job: &WaitTarget) -> Result<(), CliError> {
-    if client.stop_deployment(job.0).await.is_err() {
-        client.delete_deployment(job.0).await?;
-    }
+    client.stop_deployment(job.0).await?;
     Ok(())
 }
 

@@ -22,7 +22,7 @@ use crate::resolve::Named;
 pub(super) async fn run(client: &Client, reference: &str, args: &Run) -> Result<Reply, CliError> {
     let terminal = exec_session::terminal_size(args.from.tty)?;
     let source = find_serving(client, args.namespace.as_ref().map(Name::as_str), reference).await?;
-    let created = client.run_from(source.id, &request(client, &source, args).await?).await.map_err(explain_old_server)?;
+    let created = client.run_from(source.id, &request(client, &source, args).await?).await?;
     let job = (created.id, format!("{}/{}", source.namespace, created.name));
     let release = created.release.map(|number| format!(", release {number}")).unwrap_or_default();
     let announce = |node: Option<&str>| {
@@ -62,15 +62,6 @@ async fn request(client: &Client, source: &Deployment, args: &Run) -> Result<Run
         }
     }
     Ok(body)
-}
-
-fn explain_old_server(error: ClientError) -> CliError {
-    match &error {
-        ClientError::Problem(problem) if problem.is(ErrorCode::RouteNotFound) => {
-            CliError::failed("this control node does not know --from", "upgrade the cluster, or use ring exec")
-        }
-        _ => error.into(),
-    }
 }
 
 async fn deleting_on_error<T>(

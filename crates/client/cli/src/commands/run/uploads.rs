@@ -14,5 +14,5 @@ pub(super) async fn with_uploads(client: &Client, written: &Value, namespace: &N
         CliError::Failed { message: error.to_string(), details: error.details(), hint: Some("see: ring run --help".to_owned()) }
     })?;
     prepare::for_apply(client, &mut loaded, &ApplyOptions::default(), Builds::Run).await?;
-    Ok(loaded.json)
+    Ok(loaded.manifest.to_json())
 }

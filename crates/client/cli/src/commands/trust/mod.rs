@@ -14,7 +14,6 @@ use super::watch::show_list;
 use crate::context::Context;
 use crate::error::{CliError, Exit};
 use crate::format::{ListArgs, OutputArgs};
-use crate::job_login::explain_old_release;
 use crate::output::{ListView, ObjectView, Reply};
 use crate::suggest::closest_name;
 
@@ -59,7 +58,7 @@ pub(crate) enum TrustCommand {
 
 pub(crate) async fn run(context: &Context, command: TrustCommand) -> Result<Reply, CliError> {
     dispatch(context, &context.client()?, command).await.map_err(|error| match error {
-        CliError::Api(error) => explain_old_release(error).into(),
+        CliError::Api(error) => error.into().into(),
         other => other,
     })
 }

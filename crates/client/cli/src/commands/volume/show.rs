@@ -37,7 +37,7 @@ fn row(volume: Volume, statuses: &mut BTreeMap<String, VolumeStatus>) -> VolumeR
     VolumeRow::new(volume, status)
 }
 
-/// By full name. Empty after an error, because an older control node has no such route.
+/// By full name. Empty after an error, because the volumes also have to appear without them.
 async fn statuses(client: &Client, namespace: Option<&str>) -> BTreeMap<String, VolumeStatus> {
     let found = client.clone().with_patience(single_attempt(STATUS_TIMEOUT)).volume_statuses_with_sizes(namespace).await;
     found.unwrap_or_default().into_iter().map(|status| (format!("{}/{}", status.namespace, status.name), status)).collect()

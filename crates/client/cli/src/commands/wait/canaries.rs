@@ -47,12 +47,7 @@ impl CanaryWatcher {
 /// Errors are not reported, because the requests for the deployments have the same ones.
 async fn read(client: Client, namespace: Option<String>, to: mpsc::Sender<Vec<Canary>>) {
     loop {
-        let is_last = match client.canaries(namespace.as_deref()).await {
-            Ok(found) => to.send(found).await.is_err(),
-            // A cluster with a control node that lacks the route has no canaries.
-            Err(error) => error.status() == Some(404),
-        };
-        if is_last {
+        if let Ok(found) = client.canaries(namespace.as_deref()).await && to.send(found).await.is_err() {
             return;
         }
         sleep(PAUSE).await;

@@ -3,7 +3,6 @@
 use ring_api::model::{Cause, Deployment, ExitStatus, Phase, Verdict};
 use ring_types::{Condition, DeploymentStatus, Kind, StopCause};
 
-use crate::released::verdict::{has_no_matching_node, needs_new_command};
 
 /// The goal of a wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,19 +33,20 @@ pub(crate) const fn is_successful(status: DeploymentStatus) -> bool {
 
 /// Returns whether the deployment has a failure with its own cause. A stop, a deletion and a failed dependency have none.
 pub(crate) fn has_own_cause(deployment: &Deployment) -> bool {
-    (needs_new_command(deployment) || has_no_matching_node(deployment))
+    deployment.verdict.phase == Phase::Failed
+        && deployment.verdict.cause != Some(Cause::DependencyFailed)
         && !deployment.is_stopped()
         && deployment.status != DeploymentStatus::Deleted
 }
 
-pub(crate) fn check_goal(until: Until, deployment: &Deployment, verdict: Verdict) -> GoalState {
+pub(crate) fn check_goal(until: Until, deployment: &Deployment) -> GoalState {
     use DeploymentStatus::{Completed, Creating, Deleted, Pending};
-    let status = deployment.status;
+    let Deployment { status, verdict, .. } = *deployment;
     match until {
         Until::Done => match verdict.phase {
             Phase::Done => GoalState::Reached,
             Phase::Failed => GoalState::Failed,
-            _ => GoalState::Pending,
+            Phase::Progressing | Phase::NeedsUser => GoalState::Pending,
         },
         // The status of a scheduled job does not change.
         Until::Started if deployment.is_scheduled() => GoalState::Reached,
@@ -59,7 +59,7 @@ pub(crate) fn check_goal(until: Until, deployment: &Deployment, verdict: Verdict
         Until::Started if matches!(status, Pending | Creating) => GoalState::Pending,
         Until::Started => GoalState::Reached,
         Until::Status(requested) if requested == status => GoalState::Reached,
-        Until::Status(_) if status == Completed || status == Deleted || needs_new_command(deployment) => GoalState::Failed,
+        Until::Status(_) if status == Completed || status == Deleted || verdict.needs_new_command() => GoalState::Failed,
         Until::Status(_) => GoalState::Pending,
     }
 }
@@ -91,13 +91,13 @@ pub(crate) fn has_start_problem(deployment: &Deployment) -> bool {
 }
 
 /// Returns whether a deployment waits for one of `others` that has a problem with its start.
-pub(crate) fn waits_for_problem(deployment: &Deployment, verdict: Verdict, others: &[Deployment]) -> bool {
+pub(crate) fn waits_for_problem(deployment: &Deployment, others: &[Deployment]) -> bool {
     let is_dependency = |other: &&Deployment| {
         other.namespace == deployment.namespace && deployment.depends_on.iter().any(|one| one.deployment == other.name)
     };
     // The planner reports a dependency that has failed for good, with better advice.
-    let is_unreported = |other: &Deployment| has_start_problem(other) && (other.is_stopped() || !needs_new_command(other));
-    verdict.cause == Some(Cause::Dependency) && others.iter().filter(is_dependency).any(is_unreported)
+    let is_unreported = |other: &Deployment| has_start_problem(other) && (other.is_stopped() || !other.verdict.needs_new_command());
+    deployment.verdict.cause == Some(Cause::Dependency) && others.iter().filter(is_dependency).any(is_unreported)
 }
 
 #[cfg(test)]

@@ -190,9 +190,9 @@ impl Wait<'_> {
                 found = watcher.next(&state.open), if !state.open.is_empty() => found.map(Some),
             };
             match answer {
-                Ok(Some(found)) => {
+                Ok(Some(mut found)) => {
                     state.print_warnings(&found);
-                    let found = self.judged(found).await;
+                    self.count_proven(&mut found);
                     state.stall.record(&found, Instant::now());
                     state.canaries.record_dependents(&found);
                     state.old.clone_from(watcher.old_instances());

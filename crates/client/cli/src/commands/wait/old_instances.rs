@@ -1,15 +1,13 @@
 //! The instances of old versions of a worker. An update is completed before its last old instance has stopped, so a wait has to
 //! watch them too.
 
-use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ring_api::model::{Deployment, RolloutPhase};
+use ring_api::model::{Deployment, RolloutPhase, Phase};
 use ring_types::{Condition, DeploymentId, Kind, Span};
 use tokio::time::Instant;
 
-use crate::released::verdict::is_worker_done;
 use crate::resolve::Named;
 use crate::text::first_names;
 
@@ -46,10 +44,9 @@ impl OldInstances {
 }
 
 /// Finds the old instances in a list that contains deleted deployments too.
-pub(crate) fn find(all: &[impl Borrow<Deployment>]) -> OldByWorker {
-    let all = || all.iter().map(Borrow::<Deployment>::borrow);
+pub(crate) fn find(all: &[Deployment]) -> OldByWorker {
     let mut by_name: BTreeMap<String, OldInstances> = BTreeMap::new();
-    for version in all().filter(|one| !one.stands()) {
+    for version in all.iter().filter(|one| !one.stands()) {
         for instance in version.instances.iter().filter(|instance| instance.status.is_live()) {
             let old = by_name.entry(version.full_name()).or_default();
             // A cancelled or superseded update has this phase too.
@@ -63,13 +60,13 @@ pub(crate) fn find(all: &[impl Borrow<Deployment>]) -> OldByWorker {
             old.has_unreachable_node |= version.conditions.contains(&Condition::NodeUnreachable);
         }
     }
-    let workers = all().filter(|one| one.kind == Kind::Worker && one.stands());
+    let workers = all.iter().filter(|one| one.kind == Kind::Worker && one.stands());
     workers.filter_map(|one| by_name.remove(&one.full_name()).map(|old| (one.id, old))).collect()
 }
 
 /// The old instances of a worker that is ready, and so waits only for them.
 pub(crate) fn awaited<'a>(worker: &Deployment, old: &'a OldByWorker) -> Option<&'a OldInstances> {
-    old.get(&worker.id).filter(|_| is_worker_done(worker))
+    old.get(&worker.id).filter(|_| worker.verdict.phase == Phase::Done)
 }
 
 /// Detects old instances that do not stop. It measures the time, because the token of a pipeline may not read nodes.
@@ -113,13 +110,14 @@ impl StopTimer {
 
 #[cfg(test)]
 mod tests {
+    use ring_api::model::Verdict;
     use ring_types::{DeploymentStatus, InstanceState};
 
     use super::*;
     use crate::commands::fixtures::{job, worker};
 
     fn ready() -> Deployment {
-        Deployment { replicas: 3, ..worker() }
+        Deployment { replicas: 3, verdict: Verdict::new(Phase::Done, None), ..worker() }
     }
 
     /// A deleted version with two running instances.

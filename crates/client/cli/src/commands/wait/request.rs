@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ring_api::client::Client;
-use ring_api::model::{Deployment, Release};
+use ring_api::model::{Deployment, Release, Warning};
 use ring_types::DeploymentId;
 
 use super::goal::Until;
@@ -47,7 +47,7 @@ pub(crate) struct WaitEnd {
     /// For an attached job.
     pub(crate) has_all_output: bool,
     /// The warnings of the cluster that the wait has printed, each with the full name of its deployment.
-    pub(crate) warnings: BTreeSet<(String, String)>,
+    pub(crate) warnings: BTreeSet<(String, Warning)>,
 }
 
 impl WaitEnd {

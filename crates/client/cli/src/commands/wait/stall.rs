@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ring_api::model::{Deployment, IndexCounts, Verdict};
+use ring_api::model::{Deployment, IndexCounts};
 use ring_types::{DeploymentId, Kind};
 use tokio::time::Instant;
 
@@ -30,14 +30,14 @@ impl StallDetector {
     }
 
     /// Compares the open deployments with their previous state.
-    pub(crate) fn record(&mut self, found: &[(Deployment, Verdict)], now: Instant) {
+    pub(crate) fn record(&mut self, found: &[Deployment], now: Instant) {
         self.grace =
-            found.iter().map(|(one, _)| one).filter(|one| one.kind == Kind::Worker).map(grace_of).max().unwrap_or_default();
-        for (deployment, verdict) in found {
+            found.iter().filter(|one| one.kind == Kind::Worker).map(grace_of).max().unwrap_or_default();
+        for deployment in found {
             let limit = self.ready.entry(deployment.id).or_default();
             let ready = deployment.ready_replicas.unwrap_or(deployment.replicas);
             let ready = deployment.indexes.map_or(ready, IndexCounts::ended);
-            if is_active(*verdict) || ready > *limit {
+            if is_active(deployment.verdict) || ready > *limit {
                 self.last = now;
             }
             *limit = ready.max(*limit);
@@ -61,26 +61,25 @@ fn grace_of(worker: &Deployment) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use ring_api::model::{Cause, Phase, Verdict};
     use ring_types::DeploymentStatus;
 
     use super::*;
     use crate::commands::fixtures::{job, worker};
-    use crate::released;
 
-    fn judged(deployment: Deployment) -> [(Deployment, Verdict); 1] {
-        let verdict = released::verdict::verdict(&deployment);
-        [(deployment, verdict)]
+    fn with_cause(deployment: Deployment, cause: Cause) -> Deployment {
+        Deployment { verdict: Verdict::new(Phase::Progressing, Some(cause)), ..deployment }
     }
 
     #[test]
     fn an_update_with_a_long_deadline_does_not_stall() {
-        let [(worker, mut verdict)] = judged(worker());
-        verdict.deadline = Some(ring_types::Timestamp(1));
+        let mut worker = worker();
+        worker.verdict.deadline = Some(ring_types::Timestamp(1));
         let start = Instant::now();
         let mut progress = StallDetector::start(start);
         for minutes in [0, 15, 30] {
             let now = start + Duration::from_mins(minutes);
-            progress.record(&[(worker.clone(), verdict)], now);
+            progress.record(std::slice::from_ref(&worker), now);
             assert!(!progress.has_stalled(now));
         }
     }
@@ -92,12 +91,12 @@ mod tests {
         let mut progress = StallDetector::start(now);
         for _ in 0..10 {
             now += STALL_TIMEOUT;
-            progress.record(&judged(runs.clone()), now);
+            progress.record(&[with_cause(runs.clone(), Cause::Running)], now);
             assert!(!progress.has_stalled(now));
         }
         let pulls = Deployment { status: DeploymentStatus::ImagePullBackOff, replicas: 0, ready_replicas: Some(0), ..job() };
         now += STALL_TIMEOUT;
-        progress.record(&judged(pulls), now);
+        progress.record(&[with_cause(pulls, Cause::StartFailed)], now);
         assert!(progress.has_stalled(now));
     }
 
@@ -107,11 +106,11 @@ mod tests {
         let start = Instant::now();
         let later = start + STALL_TIMEOUT + grace_of(&worker());
         let mut progress = StallDetector::start(start);
-        progress.record(&judged(ready(1)), start);
-        progress.record(&judged(ready(0)), later);
-        progress.record(&judged(ready(1)), later);
+        progress.record(&[ready(1)], start);
+        progress.record(&[ready(0)], later);
+        progress.record(&[ready(1)], later);
         assert!(progress.has_stalled(later), "it was ready before");
-        progress.record(&judged(ready(2)), later);
+        progress.record(&[ready(2)], later);
         assert!(!progress.has_stalled(later));
     }
 
@@ -122,7 +121,7 @@ mod tests {
         for (health_checks, minutes) in [(Vec::new(), 10), (vec![serde_json::from_value(check).unwrap()], 15)] {
             let start = Instant::now();
             let mut progress = StallDetector::start(start);
-            progress.record(&judged(Deployment { ready_replicas: Some(0), health_checks, ..worker() }), start);
+            progress.record(&[Deployment { ready_replicas: Some(0), health_checks, ..worker() }], start);
             let deadline = start + Duration::from_mins(minutes);
             assert!(!progress.has_stalled(deadline + Duration::from_secs(30)));
             assert!(progress.has_stalled(deadline + FAILURE_GRACE));
@@ -131,17 +130,18 @@ mod tests {
 
     #[test]
     fn a_queue_and_ended_indexes_are_progress() {
-        let queued = Deployment { status: DeploymentStatus::Pending, reason: Some("queued".into()), ..job() };
+        let queued = Deployment { status: DeploymentStatus::Pending, reason: Some(ring_types::Reason::Queued), ..job() };
         let parallel = |completed| Deployment {
             status: DeploymentStatus::Running,
+            verdict: Verdict::new(Phase::Progressing, Some(Cause::NoCapacity)),
             indexes: Some(IndexCounts { completed, ..IndexCounts::default() }),
             ..job()
         };
         let mut now = Instant::now();
         let mut progress = StallDetector::start(now);
-        for (found, stalled) in [(queued, false), (parallel(1), false), (parallel(2), false), (parallel(2), true)] {
+        for (found, stalled) in [(with_cause(queued, Cause::Queued), false), (parallel(1), false), (parallel(2), false), (parallel(2), true)] {
             now += STALL_TIMEOUT;
-            progress.record(&judged(found), now);
+            progress.record(&[found], now);
             assert_eq!(progress.has_stalled(now), stalled);
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::mem::take;
 
-use ring_api::model::{Canary, Cause, Deployment, ListedDeployment, Phase, Verdict};
+use ring_api::model::{Canary, Cause, Deployment, Phase};
 use ring_types::{DeploymentId, DeploymentStatus};
 use tokio::time::Instant;
 
@@ -112,9 +112,9 @@ impl WaitState {
         }
     }
 
-    pub(crate) fn print_warnings(&mut self, found: &[ListedDeployment]) {
+    pub(crate) fn print_warnings(&mut self, found: &[Deployment]) {
         for one in found {
-            let name = one.deployment.full_name();
+            let name = one.full_name();
             for warning in one.warnings.iter().filter(|warning| self.ended.warnings.insert((name.clone(), (*warning).clone()))) {
                 self.display.suspend(|| print_warning(&format!("{name}: {warning}")));
             }
@@ -176,25 +176,25 @@ impl WaitState {
     }
 
     /// Whether another request has scaled a worker to zero during this wait. Nothing has then tested its version.
-    pub(crate) fn has_lost_its_replicas(&self, worker: &Deployment, verdict: Verdict, until: Until) -> bool {
+    pub(crate) fn has_lost_its_replicas(&self, worker: &Deployment, until: Until) -> bool {
         let had_replicas = self.last.iter().any(|before| before.id == worker.id && before.desired_replicas > 0);
-        until == Until::Done && verdict.phase == Phase::Done && worker.desired_replicas == 0 && had_replicas
+        until == Until::Done && worker.verdict.phase == Phase::Done && worker.desired_replicas == 0 && had_replicas
     }
 
     /// Ends the wait for dependents that cannot start. A wait for the end does so only after a failure, because another request
     /// can still add or repair a dependency.
-    pub(crate) fn record_blocked_dependents(&mut self, found: &[(Deployment, Verdict)], until: Until) {
-        let is_blocked = |state: &Self, (one, verdict): &(Deployment, Verdict)| {
+    pub(crate) fn record_blocked_dependents(&mut self, found: &[Deployment], until: Until) {
+        let is_blocked = |state: &Self, one: &Deployment| {
             let is_blocked = match until {
-                Until::Started => waits_for_problem(one, *verdict, &state.ended.reached),
+                Until::Started => waits_for_problem(one, &state.ended.reached),
                 Until::Done => {
-                    state.has_failure() && matches!(verdict.cause, Some(Cause::DependencyMissing | Cause::DependencyFailed))
+                    state.has_failure() && matches!(one.verdict.cause, Some(Cause::DependencyMissing | Cause::DependencyFailed))
                 }
                 Until::Status(_) => false,
             };
             is_blocked && state.open.iter().any(|(id, _)| *id == one.id)
         };
-        while let Some((blocked, _)) = found.iter().find(|one| is_blocked(self, one)) {
+        while let Some(blocked) = found.iter().find(|one| is_blocked(self, one)) {
             self.record_result(blocked, until == Until::Started, until);
         }
     }
@@ -230,9 +230,9 @@ impl WaitState {
     }
 
     /// Prints the progress of pulls, unless a terminal shows it in the rows.
-    pub(crate) fn print_pulls(&mut self, found: &[(Deployment, Verdict)]) {
-        let pulling = found.iter().filter(|(_, verdict)| verdict.cause == Some(Cause::Pulling) && !self.display.is_visible());
-        pulling.filter_map(|(one, _)| self.log.pull_line(one)).for_each(|line| print_note(&line));
+    pub(crate) fn print_pulls(&mut self, found: &[Deployment]) {
+        let pulling = found.iter().filter(|one| one.verdict.cause == Some(Cause::Pulling) && !self.display.is_visible());
+        pulling.filter_map(|one| self.log.pull_line(one)).for_each(|line| print_note(&line));
     }
 
     /// Prints the steps of workers, unless a terminal shows their rows.

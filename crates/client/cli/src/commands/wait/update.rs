@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ring_api::model::{Cause, Deployment, ListedDeployment, Phase, Verdict};
+use ring_api::model::{Cause, Deployment, Phase};
 use ring_api::query::DeploymentQuery;
 use ring_types::{Condition, DeploymentId, DeploymentStatus, Kind};
 use tokio::time::timeout;
@@ -13,7 +13,6 @@ use super::state::WaitState;
 use super::watcher::DeploymentWatcher;
 use crate::commands::explain::deployment::last_lines;
 use crate::output::{print_note, print_warning};
-use crate::released;
 use crate::resolve::Named;
 
 /// Maximum time for a request that only adds details. A node that does not answer must not delay the result.
@@ -22,22 +21,13 @@ const DETAIL_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_SHOWN_CRASHES: usize = 3;
 
 impl Wait<'_> {
-    /// Gives each deployment its verdict. A wait for the end shows only the replicas as ready that the verdict counts.
-    pub(super) async fn judged(&self, found: Vec<ListedDeployment>) -> Vec<(Deployment, Verdict)> {
-        let mut judged = Vec::with_capacity(found.len());
-        for ListedDeployment { mut deployment, verdict, .. } in found {
-            let is_counting = |verdict: &Verdict| self.until == Until::Done && verdict.phase != Phase::Failed;
-            if let Some(verdict) = verdict.filter(|verdict| deployment.kind == Kind::Worker && is_counting(verdict)) {
-                deployment.ready_replicas = Some(verdict.proven);
+    /// A wait for the end shows only the replicas as ready that the verdict counts.
+    pub(super) fn count_proven(&self, found: &mut [Deployment]) {
+        for one in found {
+            if self.until == Until::Done && one.kind == Kind::Worker && one.verdict.phase != Phase::Failed {
+                one.ready_replicas = Some(one.verdict.proven);
             }
-            let verdict = match verdict {
-                Some(verdict) => verdict,
-                None if self.until == Until::Done => released::verdict::complete_verdict(self.client, &deployment).await,
-                None => released::verdict::verdict(&deployment),
-            };
-            judged.push((deployment, verdict));
         }
-        judged
     }
 
     /// Warns about workers that have crashed while the wait continued for others. With `reopens`, those that do not work at
@@ -51,10 +41,10 @@ impl Wait<'_> {
         }
         let mut watcher = DeploymentWatcher::start(self.client, &workers, false);
         let Ok(Ok(found)) = timeout(DETAIL_TIMEOUT, watcher.next(&workers)).await else { return false };
-        for ListedDeployment { deployment, verdict, .. } in found {
+        for deployment in found {
             let (id, name) = (deployment.id, deployment.full_name());
-            let is_down = verdict
-                .is_some_and(|one| one.phase != Phase::Done && matches!(one.cause, Some(Cause::Crashing | Cause::Unhealthy)));
+            let verdict = deployment.verdict;
+            let is_down = verdict.phase != Phase::Done && matches!(verdict.cause, Some(Cause::Crashing | Cause::Unhealthy));
             let has_restarted =
                 state.ended.reached.iter().any(|old| old.id == id && old.restart_count < deployment.restart_count);
             if is_down || has_restarted {
@@ -70,13 +60,12 @@ impl Wait<'_> {
     }
 
     /// Moves finished deployments from the open ones to the results.
-    pub(super) async fn apply_update(&self, judged: Vec<(Deployment, Verdict)>, state: &mut WaitState) {
-        let found: Vec<_> = judged.iter().map(|(deployment, _)| deployment.clone()).collect();
+    pub(super) async fn apply_update(&self, found: Vec<Deployment>, state: &mut WaitState) {
         state.print_steps(&found);
-        state.print_pulls(&judged);
+        state.print_pulls(&found);
         let accepts_deletion = matches!(self.until, Until::Started | Until::Status(DeploymentStatus::Deleted));
-        for (deployment, verdict) in &judged {
-            match check_goal(self.until, deployment, *verdict) {
+        for deployment in &found {
+            match check_goal(self.until, deployment) {
                 GoalState::Failed if deployment.status == DeploymentStatus::Deleted => {
                     let target = (deployment.id, deployment.full_name());
                     let successor = self.successor(&target).await;
@@ -84,13 +73,13 @@ impl Wait<'_> {
                     state.record_result(deployment, false, self.until);
                 }
                 GoalState::Failed => state.record_result(deployment, false, self.until),
-                GoalState::Reached if state.has_lost_its_replicas(deployment, *verdict, self.until) => {
+                GoalState::Reached if state.has_lost_its_replicas(deployment, self.until) => {
                     state.record_result(deployment, false, self.until);
                 }
                 GoalState::Reached if !state.old.contains_key(&deployment.id) => {
                     state.record_result(deployment, true, self.until);
                 }
-                GoalState::Reached | GoalState::Pending => self.explain_crash_loop(deployment, *verdict, state).await,
+                GoalState::Reached | GoalState::Pending => self.explain_crash_loop(deployment, state).await,
             }
         }
         let removed: Vec<_> = state.open.iter().filter(|(id, _)| !found.iter().any(|one| one.id == *id)).cloned().collect();
@@ -100,7 +89,7 @@ impl Wait<'_> {
             }
             state.record_deletion(&one, accepts_deletion);
         }
-        state.record_blocked_dependents(&judged, self.until);
+        state.record_blocked_dependents(&found, self.until);
         state.print_due_results();
         state.update_display(found);
     }
@@ -115,9 +104,9 @@ impl Wait<'_> {
 
     /// ring restarts a crashed worker for minutes before the wait ends, so the user gets its output at the second crash.
     /// A worker that fails for good at that point has its output in the error.
-    async fn explain_crash_loop(&self, worker: &Deployment, verdict: Verdict, state: &mut WaitState) {
+    async fn explain_crash_loop(&self, worker: &Deployment, state: &mut WaitState) {
         let awaits_restart = worker.restart_count > 0 && worker.conditions.contains(&Condition::BackingOff);
-        let has_crashed = verdict.cause == Some(Cause::Crashing) && awaits_restart && goal::last_crash(worker).is_some();
+        let has_crashed = worker.verdict.cause == Some(Cause::Crashing) && awaits_restart && goal::last_crash(worker).is_some();
         if self.until == Until::Done && has_crashed && state.crashed.len() < MAX_SHOWN_CRASHES && state.crashed.insert(worker.id)
         {
             let lines = timeout(DETAIL_TIMEOUT, last_lines(self.client, worker, None)).await.unwrap_or_default();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ring_api::client::{Client, ClientError, Seen};
-use ring_api::model::{Deployment, ListedDeployment};
+use ring_api::model::Deployment;
 use ring_api::query::DeploymentQuery;
 use ring_types::{DeploymentId, DeploymentStatus, Kind};
 use tokio::sync::mpsc;
@@ -25,9 +25,9 @@ const QUEUE_SIZE: usize = 16;
 /// The result of a request.
 enum ReadResult {
     /// One deployment. `None` if it was deleted.
-    One(DeploymentId, Option<Box<ListedDeployment>>),
+    One(DeploymentId, Option<Box<Deployment>>),
     /// The ids of the watched deployments, and all deployments of the list.
-    All(BTreeSet<DeploymentId>, Vec<ListedDeployment>),
+    All(BTreeSet<DeploymentId>, Vec<Deployment>),
     /// No change.
     Unchanged,
 }
@@ -37,7 +37,7 @@ type Answer = Result<ReadResult, ClientError>;
 /// The current state of the watched deployments.
 pub(crate) struct DeploymentWatcher {
     /// The last known state. `None` if the deployment was deleted.
-    known: BTreeMap<DeploymentId, Option<ListedDeployment>>,
+    known: BTreeMap<DeploymentId, Option<Deployment>>,
     old: OldByWorker,
     with_old: bool,
     answers: mpsc::Receiver<Answer>,
@@ -69,7 +69,7 @@ impl DeploymentWatcher {
 
     /// Waits for the next answer and returns the current state of the open deployments. The result omits deleted deployments. A
     /// cancelled call loses no change.
-    pub(crate) async fn next(&mut self, open: &[WaitTarget]) -> Result<Vec<ListedDeployment>, ClientError> {
+    pub(crate) async fn next(&mut self, open: &[WaitTarget]) -> Result<Vec<Deployment>, ClientError> {
         self.single.retain(|id, reader| {
             let is_open = open.iter().any(|(one, _)| one == id);
             if !is_open {
@@ -100,12 +100,11 @@ impl DeploymentWatcher {
             ReadResult::All(ids, all) => {
                 if self.with_old {
                     self.old.retain(|id, _| !ids.contains(id));
-                    let versions: Vec<&Deployment> = all.iter().map(|one| &one.deployment).collect();
-                    self.old.extend(old_instances::find(&versions).into_iter().filter(|(id, _)| ids.contains(id)));
+                    self.old.extend(old_instances::find(&all).into_iter().filter(|(id, _)| ids.contains(id)));
                 }
                 self.known.extend(ids.iter().map(|id| (*id, None)));
-                let watched = all.into_iter().filter(|one| ids.contains(&one.deployment.id));
-                self.known.extend(watched.map(|one| (one.deployment.id, Some(one))));
+                let watched = all.into_iter().filter(|one| ids.contains(&one.id));
+                self.known.extend(watched.map(|one| (one.id, Some(one))));
             }
             ReadResult::Unchanged => {}
         }
@@ -133,8 +132,8 @@ fn list_query(namespaces: Vec<String>, with_old: bool) -> DeploymentQuery {
 
 /// The target of a reader, with its last known state.
 enum ReadTarget {
-    One(DeploymentId, Option<Box<ListedDeployment>>),
-    List(BTreeSet<DeploymentId>, DeploymentQuery, Option<Vec<ListedDeployment>>),
+    One(DeploymentId, Option<Box<Deployment>>),
+    List(BTreeSet<DeploymentId>, DeploymentQuery, Option<Vec<Deployment>>),
 }
 
 struct Reader {
@@ -149,8 +148,8 @@ impl Reader {
         Self { client: client.clone(), target, with_old, seen: Seen::default() }
     }
 
-    /// Sends requests until the receiver is closed or the deployment is deleted. A control node answers after a change. Older
-    /// ones answer immediately, so the pauses between unchanged answers grow.
+    /// Sends requests until the receiver is closed or the deployment is deleted. A control node answers after a change. Errors
+    /// can arrive at once, so the pauses between answers without news grow.
     async fn follow(mut self, to: mpsc::Sender<Answer>) {
         let shortest = if matches!(self.target, ReadTarget::One(..)) { PAUSE } else { LIST_PAUSE };
         let mut pause = shortest;
@@ -170,8 +169,7 @@ impl Reader {
     /// The reader of a worker changes to the list of its versions, so that one answer contains new and old instances.
     async fn read(&mut self) -> Answer {
         match self.read_target().await? {
-            ReadResult::One(id, Some(found)) if self.with_old && found.deployment.kind == Kind::Worker => {
-                let worker = &found.deployment;
+            ReadResult::One(id, Some(worker)) if self.with_old && worker.kind == Kind::Worker => {
                 let mut query = list_query(vec![worker.namespace.clone()], true);
                 query.name = Some(worker.name.clone());
                 self.target = ReadTarget::List(BTreeSet::from([id]), query, None);
@@ -184,7 +182,7 @@ impl Reader {
 
     async fn read_target(&mut self) -> Answer {
         match &mut self.target {
-            ReadTarget::One(id, last) => match self.client.changed_verdict(*id, &mut self.seen).await {
+            ReadTarget::One(id, last) => match self.client.changed_deployment(*id, &mut self.seen).await {
                 Ok(Some(found)) if last.as_deref() != Some(&found) => {
                     *last = Some(Box::new(found));
                     Ok(ReadResult::One(*id, last.clone()))
@@ -193,7 +191,7 @@ impl Reader {
                 Err(error) if error.status() == Some(404) => Ok(ReadResult::One(*id, None)),
                 Err(error) => Err(error),
             },
-            ReadTarget::List(ids, query, last) => match self.client.changed_verdicts(query, &mut self.seen).await? {
+            ReadTarget::List(ids, query, last) => match self.client.changed_deployments(query, &mut self.seen).await? {
                 Some(found) if last.as_ref() != Some(&found) => {
                     *last = Some(found.clone());
                     Ok(ReadResult::All(ids.clone(), found))

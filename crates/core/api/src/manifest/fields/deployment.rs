@@ -16,14 +16,18 @@ use crate::manifest::table::{FieldPath, Reader};
 use crate::model::{WarningKind, Warnings};
 
 pub(super) fn deployments(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Vec<DeploymentEntry>> {
-    let count = node.entries().map_or(0, <[Entry]>::len);
-    if count > MAX_DEPLOYMENTS {
-        let message = format!("{count} deployments in one manifest, at most {MAX_DEPLOYMENTS}");
-        reader.fail(at, 0, Rule::TooMany, message);
-        return None;
-    }
+    check_count(reader, node.entries().map_or(0, <[Entry]>::len), at)?;
     let entries = reader.map(node, at)?;
     Some(entries.iter().filter_map(|entry| read_deployment(reader, &entry.key, Some(entry.line), &entry.value)).collect())
+}
+
+/// Reports too many deployments, and then returns `None`.
+pub(crate) fn check_count(reader: &mut Reader, count: usize, at: &FieldPath) -> Option<()> {
+    if count > MAX_DEPLOYMENTS {
+        reader.fail(at, 0, Rule::TooMany, format!("{count} deployments in one manifest, at most {MAX_DEPLOYMENTS}"));
+        return None;
+    }
+    Some(())
 }
 
 /// Reads a deployment and adds its errors to `reader`. Returns `None` if the errors leave no usable deployment. `key_line` is the

@@ -31,7 +31,7 @@ pub use build::{BuildFields, BuildSecretFields};
 pub(crate) use client_only::{ClientOnly, EnvFile, read_secret};
 pub use client_only::{SecretEntry, SecretOrigin};
 pub(crate) use config::parse_json_object;
-pub(crate) use deployment::read_deployment;
+pub(crate) use deployment::{check_count, read_deployment};
 pub(crate) use deployment_table::{DEPLOYMENT, DeploymentFields};
 pub use root::SECTIONS;
 pub(crate) use root::{LAYOUTS, MANIFEST};

@@ -5,11 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use ring_api::client::{Client, ClientError};
 use ring_api::model::Deployment;
 use ring_api::query::DeploymentQuery;
-use ring_types::{MountSpec, Name, VolumeKind};
-use serde_json::Value;
+use ring_types::{MountSpec, Name, Upload, VolumeKind};
 
 use crate::commands::apply::loaded::{FullName, LoadedManifest};
-use crate::commands::image_progress::explain_old_server;
 use crate::error::CliError;
 
 #[derive(Default)]
@@ -18,8 +16,6 @@ pub(crate) struct Deployed {
     pub(super) platforms: Vec<String>,
     /// The current version of each name.
     pub(crate) deployments: Vec<Deployment>,
-    /// The deployed mounts of the deployments that have an upload in the manifest.
-    mounts: BTreeMap<FullName, Value>,
     /// Whether each volume has data, by namespace and name.
     volumes: BTreeMap<(String, String), bool>,
 }
@@ -40,7 +36,7 @@ pub(crate) async fn current(client: &Client, namespace: &Name) -> Result<Vec<Dep
 
 impl Deployed {
     pub(super) async fn read(client: &Client, loaded: &LoadedManifest) -> Result<Self, CliError> {
-        let platforms = client.node_platforms().await.map_err(explain_old_server)?;
+        let platforms = client.node_platforms().await?;
         let mut found = Self { platforms: platforms.into_iter().map(|one| one.platform).collect(), ..Self::default() };
         for namespace in loaded.specs().map(|spec| spec.namespace.as_str()).collect::<BTreeSet<_>>() {
             let query = DeploymentQuery { namespaces: vec![namespace.to_owned()], ..DeploymentQuery::default() };
@@ -49,11 +45,6 @@ impl Deployed {
                 found.read_volumes(client, namespace, &deployments).await?;
             }
             found.deployments.extend(deployments.into_iter().filter(Deployment::stands));
-        }
-        for name in loaded.local.uploads.iter().map(|upload| &upload.deployment).collect::<BTreeSet<_>>() {
-            let Some(id) = found.deployment(name).map(|one| one.id) else { continue };
-            let mut manifest = client.deployment_details(id).await?.manifest.unwrap_or_default();
-            found.mounts.insert(name.clone(), manifest.remove("volumes").unwrap_or_default());
         }
         Ok(found)
     }
@@ -76,12 +67,9 @@ impl Deployed {
     }
 
     /// The deployed field `upload` of the same volume, or of the same destination for a mount without one.
-    pub(super) fn upload(&self, deployment: &FullName, mount: &MountSpec) -> Option<&Value> {
-        let is_same = |old: &&Value| {
-            old["source"].as_str().unwrap_or_default() == mount.source
-                && (!mount.source.is_empty() || old["destination"] == mount.destination)
-        };
-        self.mounts.get(deployment)?.as_array()?.iter().filter(is_same).find_map(|old| old.get("upload"))
+    pub(super) fn upload(&self, deployment: &FullName, mount: &MountSpec) -> Option<&Upload> {
+        let is_same = |old: &&MountSpec| old.source == mount.source && (!mount.source.is_empty() || old.destination == mount.destination);
+        self.deployment(deployment)?.volumes.iter().filter(is_same).find_map(|old| old.upload.as_deref())
     }
 
     pub(super) fn has_volume(&self, namespace: &Name, name: &str) -> bool {

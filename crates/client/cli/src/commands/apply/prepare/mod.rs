@@ -5,11 +5,13 @@
 mod databases;
 pub(crate) mod deployed;
 mod engine_volumes;
+mod groups;
 mod images;
 mod modes;
 mod promotion;
 mod requirements;
 mod restarts;
+pub(super) mod secrets;
 mod stored_tags;
 mod uploads;
 
@@ -24,12 +26,10 @@ use super::loaded::{LoadedManifest, LocalSources};
 use super::release;
 use crate::commands::image_progress::until_interrupt;
 use crate::error::CliError;
-use crate::output::{print_note, print_warning};
-use crate::released::continuity;
-use crate::released::labels;
+use crate::output::{print_note};
 use crate::text::first_names;
 
-/// Other manifests need no further request, so they work with all servers and tokens.
+/// Other manifests need no further request, so they work with all tokens.
 pub(super) fn has_local_work(loaded: &LoadedManifest) -> bool {
     let LocalSources { builds, uploads, secrets, programs: _ } = &loaded.local;
     loaded.project.is_some() || loaded.images_from.is_some() || !builds.is_empty() || !uploads.is_empty() || !secrets.is_empty()
@@ -80,26 +80,12 @@ pub(crate) async fn for_apply(
             images.build_and_push(client, loaded, &deployed).await?;
             uploads.push(client).await?;
             let repeated = restarts::exited_or_moved(loaded, &deployed).await;
-            restarts::repeat(loaded, &deployed, &repeated, plan.complete_apply);
+            loaded.repeat(&repeated);
             Ok(())
         };
         until_interrupt("nothing was applied", Box::pin(work)).await?;
     }
     modes::set(client, loaded, options).await
-}
-
-/// Adds the secrets to the request. An older cluster needs them before it, and its new instances get the values at once.
-pub(super) async fn write_secrets(client: &Client, loaded: &mut LoadedManifest, options: &ApplyOptions) -> Result<(), CliError> {
-    if loaded.local.secrets.is_empty() {
-        return Ok(());
-    }
-    // The cluster can have changed during the builds.
-    loaded.sends_secrets = release::plan(client, loaded, options).await?.complete_apply;
-    if loaded.sends_secrets && loaded.body().to_string().len() > ring_api::MAX_BODY {
-        print_warning("the secrets do not fit into the request, so they take effect at once, and no rollback restores them");
-        loaded.sends_secrets = false;
-    }
-    if loaded.sends_secrets { Ok(()) } else { labels::write_secrets(client, loaded).await }
 }
 
 async fn inspect(
@@ -113,13 +99,7 @@ async fn inspect(
     engine_volumes::warn(loaded, &deployed).await;
     let uploads = Uploads::scan(loaded, &deployed).await?;
     let images = Box::pin(Images::find(client, loaded, &deployed, builds)).await?;
-    continuity::keep_ungrouped(client, loaded, &deployed).await?;
-    continuity::fit_cluster(client, loaded, options).await?;
-    labels::keep_labels(loaded, &deployed);
-    let failed = restarts::failed_jobs(loaded, &deployed);
-    if !failed.is_empty() {
-        let is_supported = release::plan(client, loaded, options).await?.complete_apply;
-        restarts::repeat(loaded, &deployed, &failed, is_supported);
-    }
+    groups::keep_ungrouped(client, loaded, &deployed).await?;
+    loaded.repeat(&restarts::failed_jobs(loaded, &deployed));
     Ok((images, uploads, deployed))
 }

@@ -8,7 +8,7 @@ use super::deployed::if_permitted;
 use crate::commands::apply::loaded::{FullName, LoadedManifest};
 use crate::commands::apply::release;
 use crate::error::CliError;
-use crate::output::{print_note, print_warning};
+use crate::output::print_note;
 
 pub(super) fn set_all(loaded: &mut LoadedManifest) {
     set_where(loaded, |_| true);
@@ -16,18 +16,19 @@ pub(super) fn set_all(loaded: &mut LoadedManifest) {
 
 fn set_where(loaded: &mut LoadedManifest, is_selected: impl Fn(&FullName) -> bool) {
     for (name, index) in loaded.local.programs.clone() {
-        loaded.set_in_mount(&name, index, "mode", is_selected(&name).then(|| "0755".into()));
+        if let Some(mount) = loaded.mount_mut(&name, index) {
+            mount.mode = is_selected(&name).then_some(0o755);
+        }
     }
 }
 
-/// Sets the modes where the cluster accepts them. Earlier releases sent none, and the mode alone must neither restart a working
-/// deployment of theirs nor repeat a job.
+/// Sets the modes, unless they would be the only change. The mode alone must neither restart a working deployment nor repeat a job.
 pub(super) async fn set(client: &Client, loaded: &mut LoadedManifest, options: &ApplyOptions) -> Result<(), CliError> {
     if loaded.local.programs.is_empty() {
         return Ok(());
     }
     let mut kept = Vec::new();
-    for planned in release::plan(client, loaded, options).await?.plan.deployments {
+    for planned in release::plan(client, loaded, options).await?.deployments {
         let stays = planned.outcome == ApplyOutcome::Unchanged || planned.how == Some(Manner::Scale);
         let program = loaded.local.programs.iter().find(|(name, _)| stays && name.is(&planned.namespace, &planned.name));
         let (Some((name, _)), Some(id)) = (program, planned.current_id) else { continue };
@@ -38,13 +39,5 @@ pub(super) async fn set(client: &Client, loaded: &mut LoadedManifest, options: &
         }
     }
     set_where(loaded, |name| !kept.contains(name));
-    match release::plan(client, loaded, options).await {
-        // The plan without the modes was valid, so they are the cause.
-        Err(CliError::Api(error)) if matches!(error.status(), Some(400 | 409 | 422)) => {
-            print_warning("this cluster cannot make mounted files executable; upgrade it, or start scripts with: sh FILE");
-            set_where(loaded, |_| false);
-            Ok(())
-        }
-        other => other.map(drop),
-    }
+    Ok(())
 }

@@ -76,11 +76,10 @@ async fn tested_version<'a>(
         return Err(CliError::failed(format!("namespace '{from}' has no deployment '{name}'"), hint));
     };
     let has_failed = versions().any(|one| one.rollout == Some(RolloutPhase::Failed) && one.created_at > current.created_at);
-    let details = client.deployment_details(current.id).await?;
-    let problem = match details.verdict {
-        _ if is_undone_job(client, current, details.release.as_deref()).await? => "a rollback has undone its release",
+    let problem = match current.verdict.phase {
+        _ if is_undone_job(client, current, current.release.as_deref()).await? => "a rollback has undone its release",
         _ if has_failed => "its last update has failed",
-        Some(verdict) if verdict.phase == Phase::Done => return Ok(current),
+        Phase::Done => return Ok(current),
         _ => current.message.as_deref().filter(|text| !text.is_empty()).unwrap_or("it has neither become ready nor completed"),
     };
     Err(CliError::failed(format!("the image of {from}/{name} is not tested: {problem}"), hint))

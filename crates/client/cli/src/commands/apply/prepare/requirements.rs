@@ -24,7 +24,7 @@ pub(super) async fn check(
     }
     let Some(project) = loaded.project.as_ref().map(|project| &project.loaded) else { return Ok(()) };
     loaded.specs().try_for_each(|spec| check_replaced_volumes(spec, deployed))?;
-    check_renames(client, loaded, project, deployed).await?;
+    check_renames(loaded, project, deployed)?;
     crate::commands::nested_volumes::warn_in_project(&loaded.specs().collect::<Vec<_>>());
     if let Some(other) = deployed.deployments.iter().find(|one| options.prune && project.inactive.contains(&one.name)) {
         return Err(CliError::failed(
@@ -52,21 +52,21 @@ pub(super) fn check_prune(loaded: &LoadedManifest, release: Option<&AppliedRelea
     let Some(release) = release.filter(|_| loaded.project.is_some()) else { return Ok(()) };
     let Some(left) = release.left.iter().find(|one| !one.warnings.is_empty()) else { return Ok(()) };
     Err(CliError::failed(
-        format!("nothing was applied, because {}", left.warnings.join("; ")),
+        format!("nothing was applied, because {}", left.warnings.texts().join("; ")),
         format!("apply without --prune, or first delete the service with its data: ring rm {}/{}", release.namespace, left.name),
     ))
 }
 
 /// A renamed service would wait for the data or the port of its former name until the release fails.
-async fn check_renames(client: &Client, loaded: &LoadedManifest, project: &Loaded, deployed: &Deployed) -> Result<(), CliError> {
+fn check_renames(loaded: &LoadedManifest, project: &Loaded, deployed: &Deployed) -> Result<(), CliError> {
     let runs = |one: &&Deployment| one.kind == Kind::Worker && !one.is_stopped() && one.replicas > 0;
     let release = loaded.manifest.release.as_ref().map(|release| release.name.to_string());
     for old in deployed.deployments.iter().filter(runs).filter(|one| !project.services.contains(&one.name)) {
         for new in loaded.specs().filter(|spec| spec.kind == Kind::Worker && deployed.deployment(&FullName::of(spec)).is_none()) {
-            let mount = new.volumes.iter().find(|mount| old.volumes.iter().any(|other| mount.takes_over(&other.clone().into())));
+            let mount = new.volumes.iter().find(|mount| old.volumes.iter().any(|other| mount.takes_over(other)));
             let port = || new.ports.iter().find(|port| old.ports.contains(port)).map(|port| format!("port {}", port.published));
             if let Some(shared) = mount.map(|mount| format!("the data of '{}'", mount.source)).or_else(port)
-                && client.deployment_details(old.id).await?.release == release
+                && old.release == release
             {
                 let profile = if project.inactive.contains(&old.name) { "add its --profile, or " } else { "" };
                 return Err(CliError::failed(

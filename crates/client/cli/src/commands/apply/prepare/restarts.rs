@@ -1,6 +1,6 @@
-//! Gives unchanged deployments new instances. A cluster with version 6 does that in the apply, and an older one needs a label.
+//! Finds the unchanged services of a Compose project that get new instances.
 
-use ring_api::model::Deployment;
+use ring_api::model::{Deployment, Cause};
 use ring_types::{DeploymentStatus, Kind, PullPolicy, Specification};
 
 use super::deployed::Deployed;
@@ -8,19 +8,6 @@ use crate::commands::apply::image_tags::has_tag;
 use crate::commands::apply::loaded::{FullName, LoadedManifest};
 use crate::output::print_note;
 use crate::push::Engine;
-use crate::released::labels::{REPEATS, repeats};
-
-/// `is_supported`: the request can name these deployments.
-pub(super) fn repeat(loaded: &mut LoadedManifest, deployed: &Deployed, names: &[FullName], is_supported: bool) {
-    for name in names {
-        if is_supported {
-            let entry = loaded.manifest.deployments.iter().find(|entry| FullName::of(&entry.spec) == *name);
-            loaded.repeats.extend(entry.map(|entry| entry.label.clone()));
-        } else if let Some(current) = deployed.deployment(name) {
-            loaded.set_label(name, REPEATS, &repeats(current).saturating_add(1).to_string());
-        }
-    }
-}
 
 /// The failed jobs of a Compose project. The cluster starts failed workers itself.
 pub(super) fn failed_jobs(loaded: &LoadedManifest, deployed: &Deployed) -> Vec<FullName> {
@@ -60,5 +47,5 @@ async fn moved_tag(spec: &Specification, current: &Deployment) -> Option<String>
 
 /// A job on a lost node can still run, or have succeeded.
 fn has_failed(job: &Deployment) -> bool {
-    job.kind == Kind::Job && job.status == DeploymentStatus::Failed && !crate::released::verdict::may_change_result(job)
+    job.kind == Kind::Job && job.status == DeploymentStatus::Failed && job.verdict.cause != Some(Cause::NodeLost)
 }

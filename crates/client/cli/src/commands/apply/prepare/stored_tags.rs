@@ -18,10 +18,7 @@ pub(super) async fn resolve(client: &Client, loaded: &mut LoadedManifest) -> Res
         }
     }
     for (namespace, users) in by_namespace {
-        let stored = match client.images(Some(namespace.as_str())).await {
-            Err(error) if error.status() == Some(404) => continue,
-            other => if_permitted(other)?.unwrap_or_default(),
-        };
+        let stored = if_permitted(client.images(Some(namespace.as_str())).await)?.unwrap_or_default();
         for (deployment, image) in users {
             let found =
                 stored.iter().find(|one| one.name == image.name && one.tags.iter().any(|tag| tag == image.tag_or_default()));

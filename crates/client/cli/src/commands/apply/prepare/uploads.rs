@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 
 use ring_api::client::Client;
 use ring_types::image::PREFIX;
-use ring_types::{Name, UploadChanges};
-use serde_json::{Value, json};
+use ring_types::{Name, Upload as UploadField, UploadChanges};
 use tempfile::TempDir;
 
 use super::databases::DatabaseFiles;
@@ -52,7 +51,9 @@ impl Uploads {
             fields.push((upload.deployment.clone(), upload.index, field.or_else(|| earlier.cloned())));
         }
         for (deployment, index, field) in fields {
-            loaded.set_in_mount(&deployment, index, "upload", field);
+            if let Some(mount) = loaded.mount_mut(&deployment, index) {
+mount.upload = field.map(Box::new);
+}
         }
         uploads.warnings.iter().for_each(|line| print_warning(line));
         uploads.notes.iter().for_each(|line| print_note(line));
@@ -60,7 +61,7 @@ impl Uploads {
     }
 
     /// Returns the field `upload`. `None` keeps the deployed field, or its absence.
-    async fn for_plain_mount(&mut self, upload: &LocalUpload, earlier: Option<&Value>) -> Result<Option<Value>, CliError> {
+    async fn for_plain_mount(&mut self, upload: &LocalUpload, earlier: Option<&UploadField>) -> Result<Option<UploadField>, CliError> {
         let (name, path) = (format!("{}-{}", upload.deployment.name, upload.mount.destination), &upload.written);
         let files = match self.read(upload).await {
             Err(Error::NoSuchPath(_)) if earlier.is_some() => {
@@ -84,16 +85,16 @@ impl Uploads {
     async fn for_volume(
         &mut self,
         upload: &LocalUpload,
-        earlier: Option<&Value>,
+        earlier: Option<&UploadField>,
         deployed: &Deployed,
-    ) -> Result<Option<Value>, CliError> {
+    ) -> Result<Option<UploadField>, CliError> {
         let (namespace, source, path) = (&upload.deployment.namespace, &upload.mount.source, &upload.written);
         let is_own = |name: &str| name == source || (upload.mount.per_replica && name.strip_suffix("-0") == Some(source));
         // Only the field tells the node that a mount is one file, so such a mount cannot lose it.
         let can_keep = deployed.used_volumes(namespace).any(is_own) && (earlier.is_some() || !upload.path.is_file());
         let database = DatabaseFiles::find(&upload.path, &upload.exclude);
         // The rest of a deleted local database must not become a change that deletes the deployed one.
-        let is_data = database.is_database() || earlier.is_some_and(|field| field["changes"] == UploadChanges::Ignore.as_str());
+        let is_data = database.is_database() || earlier.is_some_and(|field| field.changes == UploadChanges::Ignore);
         let changes = upload.changes.unwrap_or(if is_data { UploadChanges::Ignore } else { UploadChanges::Merge });
         let stays = format!("volume {namespace}/{source} keeps its data");
         if can_keep && changes == UploadChanges::Ignore {
@@ -139,12 +140,9 @@ impl Uploads {
         Ok(self.scanned.entry(key).or_insert(files).clone())
     }
 
-    fn add(&mut self, upload: &LocalUpload, (kind, name): (&str, &str), files: Upload, changes: UploadChanges) -> Value {
+    fn add(&mut self, upload: &LocalUpload, (kind, name): (&str, &str), files: Upload, changes: UploadChanges) -> UploadField {
         let (name, digest) = (format!("{kind}{}", name_part(name)), files.digest().to_owned());
-        let mut field = json!({ "image": format!("{PREFIX}{name}@{digest}"), "changes": changes });
-        if files.is_file() {
-            field["file"] = true.into();
-        }
+        let field = UploadField { image: format!("{PREFIX}{name}@{digest}"), file: files.is_file(), changes };
         self.needed.insert((upload.deployment.namespace.clone(), name, digest), (upload.written.clone(), files));
         field
     }
@@ -170,8 +168,8 @@ fn empty_folder() -> std::io::Result<TempDir> {
     Ok(folder)
 }
 
-fn is_empty_folder(field: &Value) -> bool {
-    field["image"].as_str().and_then(|image| image.strip_prefix(PREFIX)).is_some_and(|name| name.starts_with(EMPTY))
+fn is_empty_folder(field: &UploadField) -> bool {
+    field.image.strip_prefix(PREFIX).is_some_and(|name| name.starts_with(EMPTY))
 }
 
 fn is_closed(folder: &Path) -> bool {

@@ -7,7 +7,7 @@ use ring_types::Name;
 
 use crate::amounts::counted;
 use crate::commands::deployment::lookup::find_in;
-use crate::commands::past::{incomplete, or_too_old, split_names, unknown_names};
+use crate::commands::past::{incomplete, split_names, unknown_names};
 use crate::error::CliError;
 use crate::output::Reply;
 use crate::resolve::short_id;
@@ -27,7 +27,7 @@ pub(super) async fn run(
     let namespace =
         Name::new(&namespace.unwrap_or_default()).map_err(|error| CliError::Usage(format!("the namespace {error}")))?;
     query.names = names;
-    let found = client.search_requests(&namespace, &query).await.map_err(or_too_old)?;
+    let found = client.search_requests(&namespace, &query).await?;
     let mut warnings = incomplete(&found.missing);
     if found.matches == 0 {
         query.namespace = Some(namespace.to_string());

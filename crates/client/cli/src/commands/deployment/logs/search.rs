@@ -167,10 +167,6 @@ impl Targets {
 
     fn explain(&mut self, error: ClientError) -> CliError {
         let is = |code| matches!(&error, ClientError::Problem(problem) if problem.is(code));
-        if is(ErrorCode::RouteNotFound) {
-            let message = "the control node has an older release, which can neither search nor archive output";
-            return failure(message, Vec::new(), "upgrade the cluster, or name one deployment without --all, --until and --grep");
-        }
         if let ClientError::Problem(problem) = &error
             && let Some(reason) = problem.detail.strip_prefix("query parameter 'grep': ")
         {
