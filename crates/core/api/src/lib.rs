@@ -8,17 +8,16 @@
 pub mod client;
 pub mod errors;
 pub mod exec;
+pub mod format;
 mod loopback;
 pub mod manifest;
 pub mod model;
 pub mod problem;
 pub mod query;
-mod released;
 pub mod resource;
 #[cfg(feature = "tls")]
 pub mod tls;
 
-#[doc(hidden)]
 pub use loopback::is_loopback;
 
 /// Request header that identifies repeated POST, PUT and DELETE requests. The value is a UUID, one for each intended change.
@@ -29,6 +28,9 @@ pub const DASHBOARD_HEADER: &str = "x-ring-dashboard";
 
 /// Reply header with the instances whose output is missing, as JSON ([`model::LogGaps`]).
 pub const LOGS_INCOMPLETE: &str = "ring-logs-incomplete";
+
+/// Header of each reply, and of each request of ring's own client, with the data format of the sender. See [`format`](mod@format).
+pub const FORMAT_HEADER: &str = "ring-format";
 
 /// Reply header with the revision that a read reflects.
 pub const REVISION: &str = "ring-revision";

@@ -9,6 +9,7 @@ mod download;
 mod endpoints;
 mod error;
 mod exec;
+mod format_check;
 mod forward;
 mod hosts;
 mod http;
@@ -36,7 +37,6 @@ mod trust;
 mod volumes;
 mod webhooks;
 
-#[doc(hidden)]
 pub use self::http::{Route, http_client};
 pub use download::Download;
 pub use error::{ClientError, Failure};
@@ -44,12 +44,10 @@ pub use exec::{ExecReceiver, ExecSender, ExecSession};
 pub use forward::Forward;
 pub use hosts::{BY_HOST, HostError, Hosts};
 pub use long_poll::Seen;
-#[doc(hidden)]
 pub use relay::Relay;
 pub use releases::ApplyOptions;
 pub use sse::Follow;
 pub use tls::{Trust, TrustError};
-#[doc(hidden)]
 pub use trust::TokenSource;
 
 pub use crate::tls::{Fingerprint, FingerprintError, TlsFailure};
@@ -59,8 +57,7 @@ use std::time::Duration;
 
 use ring_types::Name;
 
-#[allow(deprecated)]
-pub use crate::released::Patience;
+use format_check::MatchingHosts;
 use tls::TlsSettings;
 
 /// The timeouts of a client.
@@ -100,6 +97,8 @@ pub struct Client {
     traceparent: Option<Arc<str>>,
     idempotency_key: Option<Arc<str>>,
     sends_no_traffic: bool,
+    checks_format: bool,
+    matching: MatchingHosts,
     context_namespace: Option<Name>,
     timeouts: ClientTimeouts,
     tls: TlsSettings,
@@ -138,6 +137,8 @@ impl Client {
             traceparent: None,
             idempotency_key: None,
             sends_no_traffic: false,
+            checks_format: true,
+            matching: MatchingHosts::default(),
             context_namespace: None,
             timeouts: patience,
             tls: trust,
@@ -159,7 +160,6 @@ impl Client {
     }
 
     /// Uses this key for all changes, so that another process can repeat them. The control nodes execute one request for each route.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_idempotency_key(mut self, key: &str) -> Self {
         self.idempotency_key = Some(key.into());
@@ -174,14 +174,13 @@ impl Client {
     }
 
     /// Stores the namespace that the context of the command line sets. Its commands resolve names with it. No request uses it.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_context_namespace(mut self, namespace: Option<Name>) -> Self {
         self.context_namespace = namespace;
         self
     }
 
-    #[doc(hidden)]
+    /// The namespace of [`Client::with_context_namespace`].
     pub const fn context_namespace(&self) -> Option<&Name> {
         self.context_namespace.as_ref()
     }

@@ -20,7 +20,6 @@ use crate::commands::scheduled::latest_run_or_self;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::output::{Reply, is_stdout_terminal, print_warning, stdout_info};
-use crate::released::logs::read_newest;
 use crate::resolve::Named;
 use crate::time::{parse_duration, parse_since};
 use printer::{Printer, gap_message};
@@ -94,7 +93,6 @@ pub(crate) async fn run(client: &Client, args: Logs) -> Result<Reply, CliError> 
     if args.delete {
         return Targets::for_deletion(client, namespace, &args.deployments).await?.delete(client).await;
     }
-    // Older control nodes would ignore these filters in a stream, but they reject a search.
     let is_search = args.all || args.until.is_some() || args.grep.is_some();
     match args.deployments.as_slice() {
         [reference] if !is_search => {
@@ -167,7 +165,7 @@ impl Gaps {
     /// once until the instance has output again.
     fn record_gap(&mut self, gap: &LogGap) -> Option<String> {
         let earlier = self.open.insert(gap.instance, gap.clone());
-        earlier.is_none_or(|earlier| earlier.is_deleted() != gap.is_deleted()).then(|| gap_message(gap))
+        earlier.is_none_or(|earlier| earlier.deleted != gap.deleted).then(|| gap_message(gap))
     }
 
     fn record_line(&mut self, of: InstanceId) {
@@ -177,7 +175,7 @@ impl Gaps {
 
     /// Returns the result of the command. It is an error if no instance had any output, and a later attempt may find some.
     fn finish(self) -> Result<Reply, CliError> {
-        match self.open.into_values().find(|gap| !gap.is_deleted()) {
+        match self.open.into_values().find(|gap| !gap.deleted) {
             Some(gap) if !self.any => Err(CliError::Failed {
                 message: gap_message(&gap),
                 details: Vec::new(),
@@ -201,9 +199,6 @@ async fn read(client: &Client, deployment: &Deployment, query: &LogQuery, printe
                 printer.line_after_warning(line)?;
             }
             Ok(Some(LogItem::Gap(gap))) => gaps.record_gap(&gap).iter().for_each(|text| print_warning(text)),
-            Ok(None) if !has_started && !query.follow && deployment.indexes.is_none() => {
-                return read_newest(client, id, query, printer).await;
-            }
             Ok(None) => return gaps.finish(),
             Err(error) if has_started && query.follow && error.status() == Some(404) => {
                 let Some(next) = successor(client, deployment, id).await else { return gaps.finish() };
@@ -228,7 +223,7 @@ mod tests {
 
     fn gap(instance: u128) -> LogGap {
         let reason = "its node is not connected".to_owned();
-        LogGap { instance: InstanceId(uuid::Uuid::from_u128(instance)), node: "host-2".to_owned(), reason }
+        LogGap { instance: InstanceId(uuid::Uuid::from_u128(instance)), node: "host-2".to_owned(), reason, deleted: false }
     }
 
     #[test]
