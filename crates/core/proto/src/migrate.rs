@@ -1,10 +1,27 @@
 //! Converts the data of older formats to [`DataFormat::CURRENT`]. No other code knows an older format.
+//!
+//! The rows are read first, and the tail of the log is replayed under the current rules. Each step then adds what the
+//! next format stores. A new format needs one more file with a step, and a row in `steps.rs`.
 
+mod format_3;
+mod format_4;
+mod format_5;
+mod format_6;
+mod old_entry;
+mod replay;
+mod steps;
+
+#[cfg(test)]
+mod tests;
+
+use prost::Message as _;
 use prost::bytes::Bytes;
-use ring_state::{Entry, FormatRow, LoadError, Reply, Row, State, Table};
+use ring_state::{FormatRow, LoadError, Row, State, Table};
 use ring_types::{DataFormat, Revision};
 
+use self::replay::Replay;
 use crate::rows::decode_row;
+use crate::state::v1 as wire;
 use crate::{Wire, WireError};
 
 /// The oldest format that [`migrate`] accepts.
@@ -17,7 +34,8 @@ pub struct Migrated {
     pub state: State,
     /// The format of the rows before the migration.
     pub from: DataFormat,
-    /// The entries of the tail that were refused, each with its command and the explanation. The texts contain no secrets.
+    /// The entries of the tail that the current rules refuse, with the explanation, which contains no secrets. The old program
+    /// can have refused them too.
     pub refused: Vec<(Revision, String)>,
 }
 
@@ -49,34 +67,62 @@ pub fn stored_format(level_row: Option<&[u8]>) -> Result<DataFormat, WireError> 
     }
 }
 
+/// The format that the first entry of a log names. None for any other entry. Rows are written later than the log, so a new
+/// cluster can have this entry and no row.
+pub fn bootstrap_format(entry: &[u8]) -> Option<DataFormat> {
+    let mut command = wire::Entry::decode(entry).ok()?.command?;
+    match old_entry::kind_of(&mut command)? {
+        wire::command::Kind::Bootstrap(bootstrap) => Some(DataFormat::of(bootstrap.format)),
+        _ => None,
+    }
+}
+
 /// Builds a state of the current format from the rows at `revision`, each with the number of its table, and from the log entries
-/// after it.
+/// after it. Data of the current format is only replayed.
 ///
 /// # Errors
 /// [`MigrateError`] if this program does not know the format, or cannot read a row or an entry.
 pub fn migrate(revision: Revision, rows: Vec<(u8, Vec<u8>)>, tail: Vec<(Revision, Bytes)>) -> Result<Migrated, MigrateError> {
-    let level_row = rows.iter().find(|(table, _)| *table == Table::Level as u8).map(|(_, bytes)| bytes.as_slice());
-    let from = stored_format(level_row).map_err(|source| MigrateError::Row { table: Table::Level, source })?;
-    if from < OLDEST_FORMAT {
-        return Err(MigrateError::TooOld(from));
+    let from = find_format(&rows, &tail)?;
+    check_known(from)?;
+    let mut replay = Replay::new(load(revision, rows, from)?, from);
+    for (revision, entry) in tail {
+        replay.apply(revision, &entry)?;
     }
-    if from > DataFormat::CURRENT {
-        return Err(MigrateError::TooNew(from));
+    let (state, refused) = replay.finish();
+    Ok(Migrated { state, from, refused })
+}
+
+fn find_format(rows: &[(u8, Vec<u8>)], tail: &[(Revision, Bytes)]) -> Result<DataFormat, MigrateError> {
+    let row_of = |table: Table| rows.iter().find(|(number, _)| *number == table as u8).map(|(_, bytes)| bytes.as_slice());
+    if row_of(Table::Meta).is_none() && row_of(Table::Level).is_none() {
+        // Without the first entry, the data belongs to a control node that has received nothing yet.
+        return Ok(tail.iter().find_map(|(_, entry)| bootstrap_format(entry)).unwrap_or(DataFormat::CURRENT));
     }
-    let mut decoded = vec![Row::Level(FormatRow { format: DataFormat::CURRENT })];
+    stored_format(row_of(Table::Level)).map_err(|source| MigrateError::Row { table: Table::Level, source })
+}
+
+fn check_known(format: DataFormat) -> Result<(), MigrateError> {
+    if format < OLDEST_FORMAT {
+        return Err(MigrateError::TooOld(format));
+    }
+    if format > DataFormat::CURRENT {
+        return Err(MigrateError::TooNew(format));
+    }
+    Ok(())
+}
+
+fn load(revision: Revision, mut rows: Vec<(u8, Vec<u8>)>, from: DataFormat) -> Result<State, MigrateError> {
+    // The indexes of a state need the tables in their order.
+    rows.sort_by_key(|(number, _)| *number);
+    let mut decoded = Vec::with_capacity(rows.len());
     for (number, bytes) in rows {
         let table = Table::from_number(number).ok_or(MigrateError::UnknownTable(number))?;
-        if table != Table::Level {
-            decoded.push(decode_row(table, &bytes).map_err(|source| MigrateError::Row { table, source })?);
-        }
+        let bytes = steps::since(from).fold(bytes, |bytes, step| (step.row)(table, bytes));
+        decoded.push(match decode_row(table, &bytes).map_err(|source| MigrateError::Row { table, source })? {
+            Row::Level(_) => Row::Level(FormatRow { format: DataFormat::CURRENT }),
+            other => other,
+        });
     }
-    let mut state = State::from_rows(revision, decoded)?;
-    let mut refused = Vec::new();
-    for (revision, bytes) in tail {
-        let entry = Entry::decode(&bytes).map_err(|source| MigrateError::Entry { revision, source })?;
-        if let Reply::Refused(refusal) = state.apply(revision, &entry).reply {
-            refused.push((revision, refusal.to_string()));
-        }
-    }
-    Ok(Migrated { state, from, refused })
+    Ok(State::from_rows(revision, decoded)?)
 }

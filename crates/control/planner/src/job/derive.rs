@@ -42,7 +42,7 @@ pub(super) fn status_before_start(
     stop: Option<&NotCreated>,
     noted: Option<&PlacementFailure>,
 ) -> DerivedStatus {
-    blocked_status(planner, stop, noted).or_else(|| start_failure(planner)).unwrap_or_else(|| match (stop, noted) {
+    blocked_status(stop, noted).or_else(|| start_failure(planner)).unwrap_or_else(|| match (stop, noted) {
         (Some(NotCreated::Blocked(Blocker::Predecessor)), _) => {
             DerivedStatus::waits_for_predecessor(planner.state, planner.deployment)
         }
@@ -52,11 +52,7 @@ pub(super) fn status_before_start(
 }
 
 /// Returns the status for a blocker that a user has to resolve.
-fn blocked_status(
-    planner: &DeploymentPlanner<'_, '_>,
-    stop: Option<&NotCreated>,
-    noted: Option<&PlacementFailure>,
-) -> Option<DerivedStatus> {
+fn blocked_status(stop: Option<&NotCreated>, noted: Option<&PlacementFailure>) -> Option<DerivedStatus> {
     match stop {
         Some(NotCreated::Blocked(Blocker::Dependency(unmet))) => Some(DerivedStatus::waits_for(unmet)),
         Some(NotCreated::Blocked(Blocker::Reference(missing))) => Some(DerivedStatus::lacks(missing)),
@@ -105,7 +101,7 @@ fn retrying_status(
     stop: Option<&NotCreated>,
     noted: Option<&PlacementFailure>,
 ) -> DerivedStatus {
-    let blocked = blocked_status(planner, stop, noted)
+    let blocked = blocked_status(stop, noted)
         .or_else(|| start_failure(planner))
         .or_else(|| noted.map(|failure| DerivedStatus::not_placed(DeploymentStatus::Running, failure, planner)));
     if let Some(DerivedStatus { status: DeploymentStatus::InsufficientResources, .. }) = blocked {

@@ -121,9 +121,9 @@ impl<'a> DeploymentPlanner<'a, '_> {
         if !matches!(need, CapacityNeed::Unavailable) {
             self.max_new = Some(0);
         }
-        // If the agent can prepare the new instance first, the old one stops later.
+        // If the new instance can be prepared first, the old one stops later.
         if let CapacityNeed::Stop(instance) = need
-            && !can_prepare(self.state, child, instance)
+            && !can_prepare(child, instance)
             && let Some(own_view) = self.views.iter_mut().find(|view| view.id == instance.id)
         {
             view::set_goal(own_view, Goal::Remove, StopCause::MakesRoom, self.out);
@@ -145,10 +145,10 @@ impl<'a> DeploymentPlanner<'a, '_> {
     }
 
     /// Decides how a new version gets capacity if no node accepts its next instance. The new instance is prepared on hold where
-    /// an old one has to stop, if the agent supports this.
+    /// an old one has to stop, if that is possible.
     pub(crate) fn request_capacity(&mut self) -> CapacityGrant {
         match capacity_need(self.state, self.deployment, self.placer) {
-            CapacityNeed::Stop(instance) if can_prepare(self.state, self.deployment, instance) => {
+            CapacityNeed::Stop(instance) if can_prepare(self.deployment, instance) => {
                 self.placement = PlacementMode::OnHold { evicted: Some(instance) };
                 CapacityGrant::Prepared
             }

@@ -265,7 +265,7 @@ impl<'a> DeploymentPlanner<'a, '_> {
 
     pub(crate) fn end_rollout(&mut self, end: RolloutEnd) {
         let (phase, reason, message) = match end {
-            RolloutEnd::Completed => (RolloutPhase::Completed, String::new(), String::new()),
+            RolloutEnd::Completed => (RolloutPhase::Completed, None, String::new()),
             RolloutEnd::Failed { reason, message } => (RolloutPhase::Failed, reason, message),
         };
         self.out.push_reserved(Action::EndRollout { deployment: self.deployment.id, phase, reason, message });

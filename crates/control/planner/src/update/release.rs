@@ -8,7 +8,7 @@ use ring_types::{
 };
 
 use crate::deployment::dependencies;
-use crate::{IdSource, PlanTime, update};
+use crate::{IdSource, PlanTime};
 
 /// The progress of one member.
 enum Progress {
@@ -30,7 +30,7 @@ pub fn plan_releases(state: &State, when: PlanTime, ids: &mut dyn IdSource) -> V
 }
 
 /// The command for a failure, which may start the rollback.
-fn fail(state: &State, release: &Release, (member, message): (&Name, String), ids: &mut dyn IdSource) -> ReleaseCommand {
+fn fail(release: &Release, (member, message): (&Name, String), ids: &mut dyn IdSource) -> ReleaseCommand {
     let member = Some(member.clone());
     let id_seed = Some(ids.deployment());
     ReleaseCommand::End(EndRelease { release: release.key(), status: ReleaseStatus::Failed, message, id_seed, member })
@@ -41,7 +41,7 @@ fn watch_release(state: &State, release: &Release, when: PlanTime, ids: &mut dyn
     state.newest_release(&release.namespace, &release.name).filter(|newest| newest.number == release.number)?;
     let failed = failed_under_watch(state, release, succeeded_at)?;
     let text = format!("worker '{}' failed within {} after the success", failed.spec.name, release.watch);
-    Some(fail(state, release, (&failed.spec.name, with_cause(text, failed)), ids))
+    Some(fail(release, (&failed.spec.name, with_cause(text, failed)), ids))
 }
 
 /// A finished worker that has failed since then. Only new versions count, because a rollback changes no others.
@@ -80,7 +80,7 @@ fn plan_release(state: &State, release: &Release, when: PlanTime, ids: &mut dyn 
     for member in &release.members {
         let Some(id) = member.deployment else { continue };
         let name = &member.spec.name;
-        match progress(state, release, member, id, when) {
+        match progress(state, release, member, id) {
             Progress::Withdrawn(status, message) => {
                 return Some(ReleaseCommand::End(EndRelease {
                     release: release.key(),
@@ -109,12 +109,12 @@ fn plan_release(state: &State, release: &Release, when: PlanTime, ids: &mut dyn 
     // A finished member restarts the deadline of the others, which may have waited for it.
     let advances = !finished.is_empty() || (is_complete && relapsed.is_none());
     match failure.or(crashed).or(blocked).or(overdue.filter(|_| !advances)) {
-        Some(cause) => Some(fail(state, release, cause, ids)),
+        Some(cause) => Some(fail(release, cause, ids)),
         None => advances.then(|| ReleaseCommand::Advance { release: release.key(), finished }),
     }
 }
 
-fn progress(state: &State, release: &Release, member: &ReleaseMember, id: DeploymentId, when: PlanTime) -> Progress {
+fn progress(state: &State, release: &Release, member: &ReleaseMember, id: DeploymentId) -> Progress {
     let (kind, name) = (member.spec.kind, &member.spec.name);
     let Some(deployment) = state.deployment(id).filter(|d| !d.deleting) else {
         // A completed job may be deleted, and a finished worker may be replaced.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ring_types::{Condition, DeploymentId, DeploymentStatus, Name, Span, Specification};
 
 use super::amend::differs_only_in_place;
-use super::update::previous::History;
+use super::update::previous::{History, history};
 use super::update::smoke_tests::apply_order;
 use super::update::strategy::Pace;
 use super::{CommandResult, EventSubject, Tx};
@@ -273,7 +273,7 @@ impl Tx<'_> {
                 (Some(*parent), None, Some(Rollout { phase, deadline, progress_at, ready: 0, strategy, canary: None }))
             }
         };
-        let History { previous, restarted_digest, skipped, untested } = self.history(before, request);
+        let History { previous, restarted_digest, skipped, untested } = history(before, request);
         let (volume_origin, anonymous_volumes) = before.map(|before| self.inherited_volumes(before, request)).unwrap_or_default();
         let deployment = Deployment {
             id: request.id,

@@ -10,13 +10,9 @@ use super::Tx;
 use crate::{Deployment, Instance, Row, State, limits, may_run};
 
 impl State {
-    pub(super) fn keeps_host_names(&self, deployment: &Deployment) -> bool {
-        deployment.spec.stable_name && deployment.spec.kind == Kind::Worker
-    }
-
     /// None if the new instance needs a name of its own.
     pub(super) fn select_host_suffix(&self, deployment: &Deployment, slot: u32, is_held: bool) -> Option<HostSuffix> {
-        if !self.keeps_host_names(deployment) {
+        if !keeps_host_names(deployment) {
             return None;
         }
         let latest = self.named_instances(deployment, slot).max_by_key(|i| (i.deployment == deployment.id, i.created_at, i.id));
@@ -40,7 +36,7 @@ impl Tx<'_> {
     /// Keeps the name of a deleted instance if it was the last one of its slot.
     pub(super) fn keep_host_suffix(&mut self, deleted: &Instance) {
         let (slot, suffix) = (deleted.slot, deleted.effective_host_suffix());
-        let Some(deployment) = self.state.deployment(deleted.deployment).filter(|d| self.state.keeps_host_names(d)) else {
+        let Some(deployment) = self.state.deployment(deleted.deployment).filter(|d| keeps_host_names(d)) else {
             return;
         };
         if slot >= limits::SLOTS_WITH_KEPT_NAMES
@@ -67,4 +63,8 @@ const fn has_named_slot(instance: &Instance) -> bool {
 fn first_suffix(deployment: &Deployment, slot: u32) -> HostSuffix {
     let name = format!("{}/{}/{slot}", deployment.spec.namespace, deployment.spec.name);
     HostSuffix(Uuid::new_v5(&Uuid::nil(), name.as_bytes()).as_fields().0)
+}
+
+pub(super) fn keeps_host_names(deployment: &Deployment) -> bool {
+    deployment.spec.stable_name && deployment.spec.kind == Kind::Worker
 }

@@ -209,7 +209,7 @@ impl Tx<'_> {
             _ => false,
         };
         let started = before.started_at.is_none() && after.started_at.is_some();
-        let digest = self.new_image_digest(&deployment, after);
+        let digest = new_image_digest(&deployment, after);
         let new_digest = digest.is_some();
         let recovered = started && deployment.start_failures > 0;
         if !(failed || new_digest || recovered) {
@@ -229,17 +229,6 @@ impl Tx<'_> {
             self.record_member_digest(deployment.id);
             self.record_build_warnings(deployment.id);
         }
-    }
-
-    /// A new image digest for the deployment, if the report contains one.
-    ///
-    /// The first digest stays. All hosts must be able to pull it. Only an instance that waits for the
-    /// digest guarantees this. A running one may use an image that was built on its host.
-    fn new_image_digest(&self, deployment: &Deployment, after: &Instance) -> Option<String> {
-        let digest = after.image_digest.as_deref().filter(|digest| deployment.image_digest.as_deref() != Some(*digest))?;
-        let waits = after.state == InstanceState::Preparing || deployment.spec.image.contains('@');
-        let counts = deployment.image_digest.is_none() && waits;
-        counts.then(|| digest.to_owned())
     }
 
     /// Records that the exit status of an instance is unknown, or that it never started.
@@ -306,4 +295,15 @@ fn describe(outcome: &ExitOutcome) -> String {
         ExitOutcome::NotStarted { message, .. } => format!("not started: {message}"),
         ExitOutcome::Unknown(reason) => format!("its end is not known: {}", reason.as_str()),
     }
+}
+
+/// A new image digest for the deployment, if the report contains one.
+///
+/// The first digest stays. All hosts must be able to pull it. Only an instance that waits for the
+/// digest guarantees this. A running one may use an image that was built on its host.
+fn new_image_digest(deployment: &Deployment, after: &Instance) -> Option<String> {
+    let digest = after.image_digest.as_deref().filter(|digest| deployment.image_digest.as_deref() != Some(*digest))?;
+    let waits = after.state == InstanceState::Preparing || deployment.spec.image.contains('@');
+    let counts = deployment.image_digest.is_none() && waits;
+    counts.then(|| digest.to_owned())
 }

@@ -213,7 +213,7 @@ impl fmt::Display for RunObstacle {
 
 /// The run needs a correction. A single failed start and busy nodes do not count, because such a run still starts.
 fn cannot_start(run: &Deployment) -> bool {
-    use RejectionReason::{Constraint, Group, RuntimeMissing};
+    use crate::RejectionReason::{Constraint, Group, RuntimeMissing};
     let excludes = |nodes: &RejectedNodes| matches!(nodes.reason, Constraint(_) | Group(_) | RuntimeMissing(_));
     let has_no_node = run.placement_failure.as_ref().is_some_and(|failure| failure.reasons.iter().all(excludes));
     let is_blocked =

@@ -27,7 +27,7 @@ pub struct HostFingerprint {
     pub directory: u64,
 }
 
-/// What the cluster knows about the host of a node. It is empty below cluster version 5.
+/// What the cluster knows about the host of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeHost {
     /// The only key that the node accepts. None accepts each certificate of the node, until a host replaces it.
@@ -84,7 +84,7 @@ pub struct Registration {
     pub info: NodeInfo,
     /// The key with which the agent has connected.
     pub key: KeyDigest,
-    /// None for an agent that supports only cluster version 4.
+    /// None if the agent has sent none.
     pub fingerprint: Option<HostFingerprint>,
     /// The earlier runs that the data directory records.
     pub earlier_runs: Vec<AgentRun>,

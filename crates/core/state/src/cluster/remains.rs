@@ -6,7 +6,7 @@ use ring_types::{Name, NodeId, VolumeId};
 
 use crate::State;
 
-/// Removed nodes and deleted volumes, the oldest first. Both lists are empty below cluster version 5.
+/// Removed nodes and deleted volumes, the oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Remains {
     /// At most [`crate::limits::REMAINS`] removed nodes.

@@ -80,7 +80,7 @@ pub enum Command {
         empty: bool,
         /// Limits `empty` to one slot.
         slot: Option<u32>,
-        /// With `empty`: the volumes that their nodes cannot find. Requires cluster version 6, as `intact` does.
+        /// With `empty`: the volumes that their nodes cannot find.
         missing: Vec<VolumeId>,
         /// The volumes that their nodes have found.
         intact: Vec<VolumeId>,

@@ -160,22 +160,22 @@ impl State {
             user.deployment.anonymous_volumes.iter().map(String::as_str).find(|path| is_omitted(Path::new(path)))
         })
     }
+}
 
-    /// The specification of a rollback. Volumes that `current` mounts keep their backup policies.
-    pub(crate) fn with_current_backups(&self, spec: Arc<Specification>, current: Option<&Specification>) -> Arc<Specification> {
-        let Some(current) = current else { return spec };
-        let mut kept = Specification::clone(&spec);
-        let is_named = |mount: &MountSpec| mount.kind == VolumeKind::Volume && !mount.source.is_empty();
-        for same in current.volumes.iter().filter(|mount| is_named(mount)) {
-            let mut of_source = current.volumes.iter().filter(|other| is_named(other) && other.source == same.source);
-            let mut policy = of_source.find_map(|other| other.backup.clone());
-            // Only one mount of a volume has the policy. An unchanged place keeps the specification equal.
-            let mut mounts: Vec<_> = kept.volumes.iter_mut().filter(|one| is_named(one) && one.source == same.source).collect();
-            mounts.sort_by_key(|mount| mount.backup.is_none());
-            for mount in mounts {
-                mount.backup = policy.take();
-            }
+/// The specification of a rollback. Volumes that `current` mounts keep their backup policies.
+pub(crate) fn with_current_backups(spec: Arc<Specification>, current: Option<&Specification>) -> Arc<Specification> {
+    let Some(current) = current else { return spec };
+    let mut kept = Specification::clone(&spec);
+    let is_named = |mount: &MountSpec| mount.kind == VolumeKind::Volume && !mount.source.is_empty();
+    for same in current.volumes.iter().filter(|mount| is_named(mount)) {
+        let mut of_source = current.volumes.iter().filter(|other| is_named(other) && other.source == same.source);
+        let mut policy = of_source.find_map(|other| other.backup.clone());
+        // Only one mount of a volume has the policy. An unchanged place keeps the specification equal.
+        let mut mounts: Vec<_> = kept.volumes.iter_mut().filter(|one| is_named(one) && one.source == same.source).collect();
+        mounts.sort_by_key(|mount| mount.backup.is_none());
+        for mount in mounts {
+            mount.backup = policy.take();
         }
-        if kept == *spec { spec } else { Arc::new(kept) }
     }
+    if kept == *spec { spec } else { Arc::new(kept) }
 }

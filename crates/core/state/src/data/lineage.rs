@@ -10,10 +10,10 @@ use crate::{Deployment, RefusalReason, State, Volume};
 /// Each transfer that reaches its source removes the earlier successors from the mark there, so few are needed.
 const KNOWN_SUCCESSORS: usize = 16;
 
-/// The origin of the data of a volume. It is empty below cluster version 6.
+/// The origin of the data of a volume.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lineage {
-    /// The identity of the data. None for data from before cluster version 6.
+    /// The identity of the data. None for migrated data without one.
     pub content: Option<VolumeId>,
     /// The time at which this copy got its name.
     pub since: Option<Timestamp>,

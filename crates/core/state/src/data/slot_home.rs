@@ -72,7 +72,8 @@ impl Deployment {
         self.run.as_ref().map_or(&self.spec.name, |run| &run.schedule)
     }
 
-    pub(crate) fn slot_key(&self, owner: Option<DeploymentId>, slot: u32) -> SlotKey {
+    /// The key of the home of a slot. See [`SlotHome::owner`].
+    pub fn slot_key(&self, owner: Option<DeploymentId>, slot: u32) -> SlotKey {
         SlotKey { namespace: self.spec.namespace.clone(), name: self.home_name().clone(), owner, slot }
     }
 }

@@ -59,8 +59,7 @@ pub enum TransferWork {
         deployment: String,
         check_part: u32,
     },
-    /// `origin` is the name of the volume whose repository has the backup. With `origin_namespace`, or with `replaces` for another
-    /// origin than the volume itself, it requires cluster version 6.
+    /// `origin` is the name of the volume whose repository has the backup.
     Restore {
         target: Name,
         origin: Name,

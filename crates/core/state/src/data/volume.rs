@@ -18,7 +18,7 @@ pub struct Volume {
     /// The node with the data of a local volume. All instances that mount the volume run there. None until the first one is
     /// placed.
     pub node: Option<NodeId>,
-    /// Hosts store the data under the volume id. False for volumes from before cluster version 4, which use namespace and name.
+    /// Hosts store the data under the volume id. False for data that they store under namespace and name.
     pub stored_by_id: bool,
     /// An instance may have run with the volume, so its node must not create it again.
     pub used: bool,

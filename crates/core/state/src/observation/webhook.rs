@@ -42,7 +42,7 @@ pub struct Webhook {
     pub version: Revision,
 }
 
-/// The form and the scope of the requests. Other values than the default require cluster version 6.
+/// The form and the scope of the requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Channel {
     /// None for JSON. The address of another format is a password: it is sealed in place of the secret, and `url` is its origin.

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{NodeId, Specification};
+use ring_types::{NodeId, NodeStatus, Specification};
 
 use crate::{Deployment, Node, State};
 
@@ -14,8 +14,9 @@ impl Node {
         (works || self.outage(spec.runtime).is_some()) && !self.is_excluded(spec)
     }
 
+    /// A paused node counts, so an update waits for its upgrade, and the replicas stay the same.
     fn is_available(&self, spec: &Specification) -> bool {
-        self.is_in_service() && self.drain.is_none() && self.outage(spec.runtime).is_none() && self.matches(spec)
+        self.status == NodeStatus::Ready && self.drain.is_none() && self.outage(spec.runtime).is_none() && self.matches(spec)
     }
 }
 

@@ -13,7 +13,7 @@ pub struct UserUpdate {
     pub password_hash: Option<String>,
     /// New role. This revokes all tokens of the user.
     pub role: Option<Role>,
-    /// Also revokes the API tokens. Below cluster version 4, each new password does that.
+    /// Also revokes the API tokens.
     pub revoke_tokens: bool,
     /// The version of the user whose password the caller has proved. Any other version rejects the change.
     pub expected_version: Option<Revision>,

@@ -60,7 +60,7 @@ pub struct Release {
     pub members: Vec<ReleaseMember>,
     /// The configs of the manifest.
     pub configs: PinnedConfigs,
-    /// The values of the secrets of the manifest. Requires cluster version 6, as do the next three fields.
+    /// The values of the secrets of the manifest.
     pub secrets: PinnedSecrets,
     /// The names of the files that the client has read. Empty if they are unknown.
     pub files: Vec<String>,

@@ -1,4 +1,4 @@
-//! Which finished jobs the retention of a namespace deletes. `apply` uses these rules, so a change needs a cluster version.
+//! Which finished jobs the retention of a namespace deletes. `apply` uses these rules, so a change needs a new format.
 
 use std::sync::Arc;
 

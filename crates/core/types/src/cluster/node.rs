@@ -70,7 +70,7 @@ pub struct NodeInfo {
     /// Ids of the GPUs of the host.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gpus: Vec<String>,
-    /// The part of the node in the cluster network. None for older agents.
+    /// The part of the node in the cluster network. None until its agent has reported it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<Box<NodeNetwork>>,
     /// A disk of the node is almost full.

@@ -7,7 +7,7 @@ use crate::{
     UploadChanges, VolumeDriver, VolumeKind,
 };
 
-/// The origin of such a job. It requires cluster version 6, and is no field of a manifest.
+/// The origin of such a job. It is no field of a manifest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OneOff {
     /// The deployment in the same namespace.

@@ -145,7 +145,6 @@ pub struct Specification {
     /// The pace of rolling updates. With it, a worker also has them without health checks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update: Option<UpdatePolicy>,
-    /// Requires cluster version 5, unless it is the default.
     #[serde(default, skip_serializing_if = "LogPolicy::is_default")]
     pub logs: LogPolicy,
     #[serde(default, skip_serializing_if = "is_default")]

@@ -64,28 +64,6 @@ pub(in crate::apply) struct History {
 }
 
 impl Tx<'_> {
-    /// The previous version is the replaced one. If that one was never ready, or if only values changed that can change in place,
-    /// it is the predecessor of the replaced one.
-    pub(in crate::apply) fn history(&self, before: Option<&Deployment>, request: &ApplyDeployment) -> History {
-        let first = History { untested: request.spec.kind == Kind::Worker, ..History::default() };
-        // The registry password of a run is encrypted for the name of its schedule.
-        let Some(before) = before.filter(|before| before.run.is_none()) else { return first };
-        let digest = before.image_digest.as_ref().or(before.restarted_digest.as_ref()).cloned();
-        if differs_only_in_place(before, request) {
-            let (previous, skipped) = (before.previous.clone(), before.skipped.clone());
-            return History { previous, restarted_digest: digest, skipped, untested: before.untested };
-        }
-        let is_requested = |previous: &PreviousVersion| equal_apart_from_policies(&previous.spec, &request.spec);
-        if before.previous.as_deref().is_some_and(|previous| !previous.untested && is_requested(previous)) {
-            // The new record returns to a version that has worked, so it counts as one also before it starts.
-            return History { previous: Some(before.with_digest(digest)), ..History::default() };
-        }
-        match before.tested_predecessor().filter(|_| request.spec.kind == Kind::Worker) {
-            Some(tested) => History { previous: Some(tested), skipped: before.as_skipped(), ..first },
-            None => History { previous: Some(before.with_digest(digest)), ..first },
-        }
-    }
-
     /// Makes a new record run this digest instead of resolving its tag.
     pub(in crate::apply) fn pin_digest(&mut self, id: DeploymentId, digest: &str) {
         let Some(deployment) = self.state.deployment(id).cloned() else { return };
@@ -102,5 +80,27 @@ impl Tx<'_> {
             }
             d.restarted_digest = None;
         });
+    }
+}
+
+/// The previous version is the replaced one. If that one was never ready, or if only values changed that can change in place,
+/// it is the predecessor of the replaced one.
+pub(in crate::apply) fn history(before: Option<&Deployment>, request: &ApplyDeployment) -> History {
+    let first = History { untested: request.spec.kind == Kind::Worker, ..History::default() };
+    // The registry password of a run is encrypted for the name of its schedule.
+    let Some(before) = before.filter(|before| before.run.is_none()) else { return first };
+    let digest = before.image_digest.as_ref().or(before.restarted_digest.as_ref()).cloned();
+    if differs_only_in_place(before, request) {
+        let (previous, skipped) = (before.previous.clone(), before.skipped.clone());
+        return History { previous, restarted_digest: digest, skipped, untested: before.untested };
+    }
+    let is_requested = |previous: &PreviousVersion| equal_apart_from_policies(&previous.spec, &request.spec);
+    if before.previous.as_deref().is_some_and(|previous| !previous.untested && is_requested(previous)) {
+        // The new record returns to a version that has worked, so it counts as one also before it starts.
+        return History { previous: Some(before.with_digest(digest)), ..History::default() };
+    }
+    match before.tested_predecessor().filter(|_| request.spec.kind == Kind::Worker) {
+        Some(tested) => History { previous: Some(tested), skipped: before.as_skipped(), ..first },
+        None => History { previous: Some(before.with_digest(digest)), ..first },
     }
 }

@@ -9,6 +9,7 @@ use super::strategy::Pace;
 use crate::apply::deployments::ApplyOptions;
 use crate::apply::{CommandResult, EventSubject, Tx};
 use crate::commands::refusal::{name_of, reason};
+use crate::data::backup::with_current_backups;
 use crate::{
     ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, RefusalReason,
     ReplaceDeployment, Reply, RolloutPhase, Run, Strategy, Table, may_run, parent_replicas,
@@ -21,7 +22,7 @@ impl Tx<'_> {
         let is_job = current.spec.kind == Kind::Job;
         if is_job {
             check_not_scheduled(&current)?;
-            self.check_job_finished(&current)?;
+            check_job_finished(&current)?;
         }
         if current.is_rolling_out() || self.state.child_of(&current).is_some() {
             return Err(reason!(RestartDuringUpdate, deployment = name_of(&current.spec)));
@@ -39,22 +40,13 @@ impl Tx<'_> {
         Ok(Reply::Deployments(vec![outcome]))
     }
 
-    /// A job runs again only after it has ended, so that no attempt is interrupted.
-    fn check_job_finished(&self, job: &Deployment) -> Result<(), RefusalReason> {
-        let deployment = name_of(&job.spec);
-        if !job.is_finished_job() {
-            return Err(reason!(JobNotEnded, deployment));
-        }
-        Ok(())
-    }
-
     pub(in crate::apply) fn rollback_deployment(&mut self, request: &ReplaceDeployment) -> CommandResult {
         let current = self.find_replaceable(request)?;
         let child = if current.is_rolling_out() { Some(current.clone()) } else { self.state.child_of(&current).cloned() };
         if let Some(child) = child
             && let Some(parent) = self.state.parent_of(&child).cloned()
         {
-            let spec = self.state.with_current_backups(parent.spec.clone(), Some(&child.spec));
+            let spec = with_current_backups(parent.spec.clone(), Some(&child.spec));
             let outcome = self.cancel_rollout(&child, &parent, None);
             if let Some(parent) = self.state.deployment(parent.id).filter(|_| spec != parent.spec).cloned() {
                 self.set_policies(&parent, &spec);
@@ -69,7 +61,7 @@ impl Tx<'_> {
         let registry_password = previous.registry_password.clone();
         let replicas = if current.spec.every_node { previous.spec.replicas } else { current.spec.replicas };
         let spec = with_replicas(&previous.spec, replicas);
-        let spec = self.state.with_current_backups(spec, Some(&current.spec));
+        let spec = with_current_backups(spec, Some(&current.spec));
         let successor = ApplyDeployment { registry_password, ..ApplyDeployment::new(request.successor, spec) };
         let outcome = self.replace_deployment(&current, &successor, Pace::Default, deadline);
         if let Some(digest) = &previous.image_digest {
@@ -353,4 +345,13 @@ pub(in crate::apply) fn with_replicas(spec: &Arc<Specification>, replicas: u32) 
     // A stored specification can violate a rule of `validate`, so only additional violations count.
     let allowed = ring_types::validate(spec).len();
     if !spec.every_node && ring_types::validate(&scaled).len() <= allowed { Arc::new(scaled) } else { spec.clone() }
+}
+
+/// A job runs again only after it has ended, so that no attempt is interrupted.
+fn check_job_finished(job: &Deployment) -> Result<(), RefusalReason> {
+    let deployment = name_of(&job.spec);
+    if !job.is_finished_job() {
+        return Err(reason!(JobNotEnded, deployment));
+    }
+    Ok(())
 }

@@ -99,9 +99,6 @@ impl State {
         let (namespace, name) = command.names();
         let (namespace, name) = (namespace.clone(), name.clone());
         let command = Command::from(command);
-        if let Some(refusal) = self.check_version(&command) {
-            return Err(refusal);
-        }
         let mut after = self.clone();
         let reply = after.apply(self.revision().next(), &Entry { at, request: RequestId::NONE, command }).reply;
         match (reply, after.newest_release(&namespace, &name).cloned()) {

@@ -16,7 +16,10 @@ impl State {
     pub fn relapsed_member(&self, release: &Release) -> Option<&Arc<Deployment>> {
         let finished = release.members.iter().filter(|member| member.finished && member.spec.kind == Kind::Worker);
         finished.filter_map(|member| self.deployment(member.deployment?)).find(|worker| {
-            let Some(verdict) = worker.verdict().filter(|verdict| verdict.phase != Phase::Done) else { return false };
+            let verdict = worker.verdict();
+            if verdict.phase == Phase::Done {
+                return false;
+            }
             let has_relapsed = match verdict.cause {
                 Some(Cause::Crashing | Cause::Unhealthy) => true,
                 Some(Cause::Stopped | Cause::Deleted) => false,

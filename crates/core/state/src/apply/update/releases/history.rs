@@ -164,7 +164,7 @@ impl Tx<'_> {
     }
 }
 
-/// An estimate in bytes. It decides which rows exist, so a change of the formula needs a cluster version.
+/// An estimate in bytes. It decides which rows exist, so a change of the formula needs a new format.
 fn size_of_history(state: &State, releases: &[Arc<Release>]) -> usize {
     let mut configs = BTreeMap::new();
     for release in releases {

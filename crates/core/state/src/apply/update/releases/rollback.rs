@@ -11,6 +11,7 @@ use crate::apply::amend::differs_only_in_place;
 use crate::apply::deployments::ApplyOptions;
 use crate::apply::update::rollouts::with_replicas;
 use crate::commands::refusal::{full_name, name_of, reason};
+use crate::data::backup::with_current_backups;
 use crate::state::uuid_from;
 use crate::{
     AbortRelease, ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, RefusalReason, Release, ReleaseMember,
@@ -150,7 +151,7 @@ impl Tx<'_> {
             Some(replicas) => with_replicas(&member.spec, replicas),
             None => member.spec.clone(),
         };
-        let spec = self.state.with_current_backups(spec, current.map(|current| &*current.spec));
+        let spec = with_current_backups(spec, current.map(|current| &*current.spec));
         let is_job = |name: &String| Name::new(name).is_ok_and(|name| target.member(&name).is_some_and(ReleaseMember::runs_once));
         let skipped_dependencies = spec.depends_on.iter().map(|one| one.deployment.clone()).filter(is_job).collect();
         let request = ApplyDeployment { registry_password: member.registry_password.clone(), ..ApplyDeployment::new(id, spec) };
