@@ -21,8 +21,14 @@ concurrency:
 
 jobs:
   test:
+    name: ${{ matrix.stages }}
+    strategy:
+      fail-fast: false
+      # The jobs of a change have the stages of .ci/run, which a test checks.
+      matrix:
+        stages: ${{ fromJSON(inputs.all && '["--all"]' || '["default", "small-lab", "dashboard rest-fuzz dependencies"]') }}
     runs-on: ubuntu-latest
-    timeout-minutes: ${{ inputs.all && 300 || 120 }}
+    timeout-minutes: ${{ inputs.all && 300 || 90 }}
     # The tests create network namespaces and start Docker daemons.
     container:
       image: rust:1.95-bookworm
@@ -30,8 +36,8 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          # The upgrade tests build the previous release.
-          fetch-depth: 0
+          # The stage `upgrades` builds the previous release. The depth 0 is the whole history.
+          fetch-depth: ${{ inputs.all && '0' || '1' }}
       - run: git config --global --add safe.directory "$PWD"
       - run: rustup component add clippy rustfmt
       - uses: actions/setup-node@v6
@@ -51,7 +57,7 @@ jobs:
           path: |
             ~/.cache/ccache
             ~/.cache/ring-tests
-          key: native-${{ hashFiles('patches/librocksdb-sys/**', 'tests/*-release', 'scripts/check-api', 'scripts/lib/install-docker', 'scripts/lib/install-applications', 'scripts/lib/newer-debian.sh') }}
+          key: native-${{ matrix.stages }}-${{ hashFiles('patches/librocksdb-sys/**', 'tests/previous-release', 'scripts/lib/install-docker', 'scripts/lib/install-applications', 'scripts/lib/newer-debian.sh') }}
           restore-keys: native-
       - run: scripts/lib/prepare-cgroups
       - if: inputs.all
@@ -64,9 +70,10 @@ jobs:
           curl -fsSL -o /usr/local/bin/cloud-hypervisor \
             https://github.com/cloud-hypervisor/cloud-hypervisor/releases/download/v53.0/cloud-hypervisor-static
           chmod 755 /usr/local/bin/cloud-hypervisor
-      - run: .ci/run ${{ inputs.all && '--all' || '' }}
+      - run: .ci/run ${{ matrix.stages }}
       - if: always()
         uses: actions/upload-artifact@v7
         with:
-          name: test-times
+          name: test-times-${{ strategy.job-index }}
           path: target/nextest/*.xml
+          if-no-files-found: ignore

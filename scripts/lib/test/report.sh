@@ -5,10 +5,33 @@ start_report() {
     logs=$(mktemp -d "${TMPDIR:-/tmp}/ring-test.XXXXXX") || exit
     # One line for each test or step: result, seconds and name, separated by tabs.
     results=$logs/results
-    touch "$results" "$logs/failures"
+    # One line for each stage: seconds and name, separated by a tab.
+    times=${RING_TEST_TIMES:-$logs/times}
+    touch "$results" "$times" "$logs/failures"
 }
 
-record() { printf '%s\t%s\t%s\n' "$@" >>"$results"; }
+# record RESULT SECONDS NAME
+record() {
+    printf '%s\t%s\t%s\n' "$@" >>"$results"
+    if [[ -n ${running_stage-} && $1 != skipped ]]; then touch "$logs/$running_stage.ran"; fi
+}
+
+# timed NAME COMMAND...: adds the duration of the command to the summary.
+timed() {
+    local begin=$SECONDS status=0
+    "${@:2}" || status=$?
+    printf '%s\t%s\n' $((SECONDS - begin)) "$1" >>"$times"
+    return "$status"
+}
+
+# as_stage STAGE COMMAND...: runs a command whose results belong to the stage.
+as_stage() {
+    local running_stage=$1
+    timed "$@"
+}
+
+# has_run STAGE: succeeds if a test or step of the stage has passed or failed.
+has_run() { [ -e "$logs/$1.ran" ]; }
 
 # skip NAME REASON: the counterpart of `ring_guard::skip`.
 skip() {
@@ -45,6 +68,11 @@ print_problems() {
     # Many CI services show only the end of a long output, so the causes are repeated here.
     head -n 150 "$logs/failures"
     awk -F '\t' '$1 == "flaky" || $1 == "failed" { print $1 ": " $3 }' "$results"
+}
+
+print_times() {
+    awk -F '\t' '!($2 in seconds) { names[++count] = $2 } { seconds[$2] += $1 }
+        END { for (n = 1; n <= count; n++) printf "%6.1f min  %s\n", seconds[names[n]] / 60, names[n] }' "$times"
 }
 
 # Fails if a test has failed.

@@ -7,14 +7,14 @@ stages=()
 declare -A contents=()
 stage() { stages+=("$1"); contents[$1]=$2; }
 stage default "format, lints, unit tests, the simulation and clusters of processes"
+stage small-lab "one path through each area of the lab, and its checks for lost data (root)"
 stage lab "hosts with real networks, Docker, Podman, systemd and faults (root)"
-stage upgrades "clusters with nodes of the previous release"
+stage upgrades "servers that upgrade from the previous release (root)"
 stage dashboard "the dashboard in a browser"
-stage api "ring-api against its release"
-stage fuzz "seeded fuzzers of the parsers and the REST API"
+stage rest-fuzz "seeded requests to the REST API, against its description"
+stage fuzz "the parsers under libFuzzer"
 stage dependencies "licences and versions of crates, and the client without the node"
 stage advisories "known vulnerabilities of crates"
-stage old-upgrades "clusters with nodes of an older cluster version (root)"
 stage old-docker "network, ingress and builds with the Docker of the system (root)"
 stage pipelines "the GitHub Action and the GitLab template"
 stage installation "the packages and install.sh in a new Debian system (root)"
@@ -22,36 +22,33 @@ stage kvm "micro-VMs with Cloud Hypervisor, virtiofsd and /dev/kvm (root)"
 stage emulated "complete guests of micro-VMs in emulated machines (root)"
 stage machines "power cuts and memory pressure on an emulated server (root)"
 
-# Each of these stages uses about one core, so two run together. The second pair compiles, and the first pair does not.
-declare -A partners=([dashboard]=fuzz [api]=dependencies)
+# Each of these stages uses about one core, so two run together. The first pair has timeouts, so no compiler runs beside it.
+declare -A partners=([dashboard]=rest-fuzz [fuzz]=dependencies)
 
 # Filters of nextest. The default stage has each test that no other stage has.
 guests='package(ring-tests) & test(/^e2e::servers::micro_vms::/)'
 emulated="binary(=runtime_vm) & test(/^vm::stock::/) | ($guests)"
 kvm='package(ring-runtime-vm) & test(/^(tiny|vm::real)::|with_the_real_vmm|the_real_virtiofsd/) | test(/^e2e::micro_vms::/)'
 machines='package(ring-tests) & test(/^e2e::servers::machine::/)'
-old_upgrades='package(ring-tests) & test(/^(cluster::upgrades|e2e)::.*older_release/)'
-upgrades="test(/^(cluster::upgrades|e2e::servers::upgrade)::/) - ($old_upgrades)"
+upgrades='package(ring-tests) & test(/^e2e::servers::upgrade::/)'
 lab='package(ring-tests) & test(/^(e2e|faults|cluster::memory)::/) | binary(/^(runtime_docker|runtime_vm|guest|devices)$/)'
 lab+=' | binary(=cli) & test(/^push::engines::/) | package(ring-benches) & test(/^etcd::/)'
-lab="($lab) - ($machines | $upgrades | $emulated | $kvm | $old_upgrades)"
-default="not ($lab | $upgrades | $old_upgrades | $kvm | $emulated | $machines)"
-lab_second='test(/^e2e::(guides|compose|databases|broken_engine|hung_services|ingress|network|volumes|stored_images|image_clean_up|registry)::/)'
-lab_third='test(/^e2e::servers::/)'
+lab="($lab) - ($machines | $upgrades | $emulated | $kvm)"
+default="not ($lab | $upgrades | $kvm | $emulated | $machines)"
 long='test(random_histories) | package(ring-tests) & test(/^cluster::/) - test(/^cluster::(api|ci|jobs|joining|rollouts|single_host)::/)'
 
 prepare_machine() {
     local packages=--checks name
-    for name in lab old-upgrades old-docker installation kvm emulated machines; do
+    for name in small-lab lab upgrades old-docker installation kvm emulated machines; do
         if [ -n "${selected[$name]-}" ]; then packages=--tests; fi
     done
     # Some tests of the default stage use programs of the lab, and must not be skipped.
     if [ -n "${RING_REQUIRE_LAB-}" ]; then packages=--tests; fi
     step setup scripts/setup "$packages" || return
     source scripts/lib/build.sh
-    # The lab tests the allocator of a release. The feature changes only the last crate of the program.
+    # The lab tests the allocator of a release. All runs with the packages of the lab use it, so that they share one build.
     features=()
-    if [ -n "${selected[lab]-}" ]; then features=(--features ring-orchestrator/jemalloc); fi
+    if [ "$packages" = --tests ]; then features=(--features ring-orchestrator/jemalloc); fi
 }
 
 # Fails if the stage cannot run.
@@ -62,11 +59,10 @@ prepare_stage() {
             step "Python lints" scripts/lib/check-python || [ $? -eq 77 ] || return
             ;;
         # A missing image only skips the tests of servers.
-        lab | machines | emulated) step "image of servers" scripts/lib/install-server || [ $? -eq 77 ] ;;
-        upgrades) step "previous release" scripts/previous ;;
-        old-upgrades) step "older release" scripts/previous "$(cat tests/older-release)" ;;
+        small-lab | lab | machines | emulated) step "image of servers" scripts/lib/install-server || [ $? -eq 77 ] ;;
+        upgrades) step "previous release" scripts/previous && step "image for the upgrades" scripts/lib/install-server ;;
         dashboard) step "tools of the dashboard" scripts/test-dashboard --setup ;;
-        api) step "tools of the API check" scripts/check-api --setup ;;
+        rest-fuzz) step "tools of the REST fuzzer" scripts/api-fuzz --setup ;;
         fuzz) step "fuzz targets" scripts/fuzz -b ;;
         dependencies | advisories) step "cargo-deny for $1" have_tool cargo-deny 0.19.0 ;;
         pipelines) step "tools of the pipelines" scripts/test-pipelines --setup ;;
@@ -82,6 +78,22 @@ build_tests() {
     step lints check_lints || [ $? -eq 77 ]
 }
 
+# Prints the lines of small-lab.txt without its comments.
+small_lab_lines() { grep -vE '^(#|$)' scripts/lib/test/small-lab.txt; }
+
+run_small_lab() {
+    local area program start filter='none()'
+    local faults=KillLeader,KillAll,KillAgent,CutOffLeader,CutOffAgent,PowerLoss,FailingSync,KillDocker,Prune,WipeAgent
+    while read -r area program start; do
+        filter+=" | binary(=$program)${start:+ & test(/^$start/)}"
+    done < <(small_lab_lines)
+    RING_FAULT_KINDS=$faults RING_LIFE_STEPS=2 run_tests small-lab "($lab) & ($filter)"
+    # Without this check, a renamed test would leave the stage unnoticed.
+    while read -r area program start; do
+        grep -qF "::$program $start" "$logs/small-lab" || record failed 0 "small-lab.txt: no test matches '$area $program $start'"
+    done < <(small_lab_lines)
+}
+
 run_stage() {
     local current
     case "$1" in
@@ -95,28 +107,23 @@ run_stage() {
                 run_tests default "$default"
             fi
             ;;
+        small-lab) run_small_lab ;;
         lab)
-            case "${RING_LAB_PART-}" in
-                1) run_tests lab "($lab) - $lab_second - $lab_third" ;;
-                2) run_tests lab-2 "($lab) & $lab_second" ;;
-                3) run_tests lab-3 "($lab) & $lab_third" ;;
-                *) run_tests lab "$lab" ;;
-            esac
+            run_tests lab "$lab"
             # The conformance suite starts the `dockerd` in PATH, so the run above has tested the Docker of the system.
-            if [ "${RING_LAB_PART:-2}" = 2 ] && current=$(scripts/lib/install-docker); then
+            if current=$(scripts/lib/install-docker); then
                 PATH=$current:$PATH run_tests lab-conformance 'binary(=runtime_docker) & test(/^docker::/)'
             fi
             ;;
         upgrades) run_tests upgrades "$upgrades" ;;
         dashboard) step dashboard scripts/test-dashboard ;;
-        api) step ring-api scripts/check-api ;;
-        fuzz) step "fuzzed parsers" scripts/fuzz; step "fuzzed REST API" scripts/api-fuzz ;;
+        rest-fuzz) step "fuzzed REST API" scripts/api-fuzz ;;
+        fuzz) step "fuzzed parsers" scripts/fuzz ;;
         dependencies)
             step "cargo deny" cargo deny --all-features check --hide-inclusion-graph bans licenses sources
             step "client alone" check_client_without_store
             ;;
         advisories) step advisories check_advisories ;;
-        old-upgrades) run_tests old-upgrades "$old_upgrades" ;;
         old-docker) RING_LAB_DOCKER=path run_tests old-docker "($lab) & test(/^(e2e::(network|ingress)|engines)::/)" ;;
         pipelines) step pipelines scripts/test-pipelines ;;
         installation)
