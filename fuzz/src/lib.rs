@@ -6,7 +6,7 @@
 mod state;
 
 use prost::Message;
-use ring_api::manifest::{Node, Manifest, Variables, interpolate, interpolate_text};
+use ring_api::manifest::{Manifest, Node, Variables, interpolate, interpolate_text};
 use ring_api::query::{DeploymentQuery, EventQuery, HealthCheckQuery, LogQuery};
 use ring_proto::agent::v1::agent_message::Message as FromAgent;
 use ring_proto::agent::v1::control_message::Message as ToAgent;

@@ -1,7 +1,7 @@
 //! Tests that texts keep their spelling from the manifest to the specification, in YAML and in JSON.
 
 use proptest::prelude::*;
-use ring_api::manifest::{Node, Manifest, Variables, interpolate};
+use ring_api::manifest::{Manifest, Node, Variables, interpolate};
 use ring_types::{EnvValue, Specification};
 
 fn from_yaml(text: &str) -> Manifest {

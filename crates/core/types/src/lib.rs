@@ -49,8 +49,8 @@ pub use specification::spec::{Kind, NetworkMode, OnNodeLoss, RuntimeKind, Specif
 pub use specification::spec_limits;
 pub use specification::update::{UpdateOrder, UpdateParallelism, UpdatePolicy};
 pub use specification::upload::{Upload, UploadChanges};
-pub use validate::violation::{Rule, Violation};
 pub use validate::check;
+pub use validate::violation::{Rule, Violation};
 pub use values::backoff::Backoff;
 pub use values::calendar::{Calendar, CalendarError};
 pub use values::error_text::without_error_number;

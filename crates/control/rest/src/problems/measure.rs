@@ -38,7 +38,13 @@ fn silent_control_node(name: &str, format: Option<DataFormat>) -> Symptom {
     let subject = Subject::global(SubjectKind::ControlNode, name);
     if let Some(format) = format.filter(|format| *format != DataFormat::CURRENT) {
         let cause = format!("the cluster has format {}, so this control node counts as down", DataFormat::CURRENT);
-        return Symptom::new(ProblemKind::ControlNodeDown, subject, format!("has data format {format}"), cause, "ring host upgrade");
+        return Symptom::new(
+            ProblemKind::ControlNodeDown,
+            subject,
+            format!("has data format {format}"),
+            cause,
+            "ring host upgrade",
+        );
     }
     let cause = "the cluster rejects all changes when half of its control nodes are down";
     Symptom::new(ProblemKind::ControlNodeDown, subject, "does not answer the leader", cause, "ring cluster members")

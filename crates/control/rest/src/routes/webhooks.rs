@@ -3,7 +3,7 @@
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State as Shared};
 use ring_api::errors::ErrorCode;
-use ring_api::model::{self, DeliveryState, ObjectReply, Redelivered, RevisionReply, CreateWebhook};
+use ring_api::model::{self, CreateWebhook, DeliveryState, ObjectReply, Redelivered, RevisionReply};
 use ring_api::query;
 use ring_ca::{ids, webhook_secrets};
 use ring_state::{Channel, Command, HookCommand, NewWebhook, State, Webhook};

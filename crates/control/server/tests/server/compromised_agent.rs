@@ -27,7 +27,8 @@ use ring_server::pki::{ExpectedMember, HostFiles, HostKey, Identity};
 use ring_server::tls::{Dialer, HostTls, dial_pinned};
 use ring_state::InstanceReport;
 use ring_types::{
-    ExitOutcome, ExitStatus, InstanceId, InstanceState, MemberId, NodeId, NodeInfo, RuntimeKind, RuntimeReport, Timestamp,
+    DataFormat, ExitOutcome, ExitStatus, InstanceId, InstanceState, MemberId, NodeId, NodeInfo, RuntimeKind, RuntimeReport,
+    Timestamp,
 };
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
@@ -42,22 +43,22 @@ use uuid::Uuid;
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A joined host without an agent. The test sends its messages.
-struct CompromisedAgent {
+pub(crate) struct CompromisedAgent {
     _dir: TempDir,
     dialer: Dialer,
     identity: Identity,
-    node: NodeId,
+    pub(crate) node: NodeId,
     address: String,
 }
 
 /// One session of the compromised agent.
-struct Session {
+pub(crate) struct Session {
     sender: mpsc::Sender<AgentMessage>,
     receiver: Streaming<ControlMessage>,
 }
 
 impl CompromisedAgent {
-    async fn join(control: &TestControlNode) -> Self {
+    pub(crate) async fn join(control: &TestControlNode) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let options = join_options(dir.path(), &control.token(JoinRole::Agent), JoinRole::Agent, "evil", &[control.cluster]);
         let node = join(&options).await.unwrap().record.node.unwrap();
@@ -70,13 +71,17 @@ impl CompromisedAgent {
         self.dialer.dial(&self.address, ExpectedMember::AnyMember).await.unwrap()
     }
 
-    async fn session(&self) -> Session {
+    pub(crate) async fn session(&self) -> Session {
         Session::over(self.channel().await).await.unwrap()
     }
 
     fn hello(node: NodeId) -> Said {
+        Self::hello_with(node, DataFormat::CURRENT)
+    }
+
+    pub(crate) fn hello_with(node: NodeId, format: DataFormat) -> Said {
         let runtimes = vec![RuntimeReport { kind: RuntimeKind::Process, version: String::new(), problem: None }];
-        let info = NodeInfo { runtimes, ..NodeInfo::default() };
+        let info = NodeInfo { runtimes, format, ..NodeInfo::default() };
         let boot_id = Uuid::new_v4().to_string();
         Said::Hello(Hello { node_id: node.to_string(), boot_id, info: Some(info.to_wire()), ..Hello::default() })
     }
@@ -99,13 +104,13 @@ impl Session {
         Ok(Self { sender: say, receiver: hear })
     }
 
-    async fn send(&self, message: Said) {
+    pub(crate) async fn send(&self, message: Said) {
         // Errors are ignored, because some tests expect that the control node closes the session.
         let _ = self.sender.send(AgentMessage { message: Some(message) }).await;
     }
 
     /// Waits for the first message that `wanted` accepts.
-    async fn receive<T>(&mut self, wanted: impl Fn(Heard) -> Option<T>) -> T {
+    pub(crate) async fn receive<T>(&mut self, wanted: impl Fn(Heard) -> Option<T>) -> T {
         let hearing = async {
             loop {
                 let message = self.receiver.message().await.unwrap().expect("the session must stay open");

@@ -24,6 +24,7 @@ mod log_search;
 mod metrics;
 mod network;
 mod node_problems;
+mod other_format;
 mod overview;
 mod plans;
 mod releases;

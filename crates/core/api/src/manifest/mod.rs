@@ -27,7 +27,7 @@ mod variables;
 mod write;
 
 pub use defaults::{Defaults, set_defaults};
-pub use entries::{ConfigEntry, NamespaceEntry, DeploymentEntry, Manifest, SecretValueEntry};
+pub use entries::{ConfigEntry, DeploymentEntry, Manifest, NamespaceEntry, SecretValueEntry};
 pub use fields::SECTIONS;
 pub use files::{take_in_files, take_in_files_as_bytes};
 pub use local_mounts::convert_local_mounts;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
-use ring_api::manifest::{Node, Manifest, required_features, to_manifest};
+use ring_api::manifest::{Manifest, Node, required_features, to_manifest};
 use ring_api::model::DeploymentOptions;
 use ring_types::{EnvValue, Feature, Specification};
 use serde_json::{Value, json};

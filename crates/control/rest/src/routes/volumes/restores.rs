@@ -11,9 +11,7 @@ use ring_api::model::{AdoptCopy, RestoreVolume, Transfer, WarningKind, Warnings}
 use ring_api::problem::Problem;
 use ring_planner::transfers::check_destination;
 use ring_state::{Command, HostCommand, State, TransferWork};
-use ring_types::{
-    BackupLocation, BackupMode, BackupPolicy, CopyMark, Kind, Name, NodeId, Rule, Span, StoredBackup, VolumeId,
-};
+use ring_types::{BackupLocation, BackupMode, BackupPolicy, CopyMark, Kind, Name, NodeId, Rule, Span, StoredBackup, VolumeId};
 use ring_volume_coordinator::keeps_marks;
 use tokio::time::timeout;
 use utoipa_axum::router::UtoipaMethodRouter;

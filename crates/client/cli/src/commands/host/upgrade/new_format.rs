@@ -98,7 +98,7 @@ impl Step<'_> {
 /// False if the control nodes that answer have another data format than this program.
 pub(super) async fn has_current_format(client: &Client) -> Result<bool, ClientError> {
     match client.cluster().await {
-        Err(error) if error.is(ErrorCode::FormatMismatch) => Ok(false),
+        Err(ClientError::Problem(problem)) if problem.is(ErrorCode::RequestFormat) => Ok(false),
         result => result.map(|_| true),
     }
 }
