@@ -191,7 +191,7 @@ test("ring dashboard names the commands for a new login after its token has ende
 });
 
 // This test is the last one, because it stops the issuer.
-test("the local administrator logs in without the issuer, and on an older control node", async ({ page }) => {
+test("the local administrator logs in without the issuer, and without the list of login methods", async ({ page }) => {
   const logIn = async () => {
     await page.getByLabel("User name").fill("admin");
     await page.getByLabel("Password").fill(cluster.password);
@@ -203,7 +203,7 @@ test("the local administrator logs in without the issuer, and on an older contro
   await page.goto(dashboard);
   await shows(page, "Log in with devs");
   await logIn();
-  await page.route("**/login/oidc", (route) => route.fulfill({ status: 404 }));
+  await page.route("**/login/oidc", (route) => route.fulfill({ status: 500 }));
   await Promise.all([page.waitForResponse("**/login/oidc"), button(page, "Log out").click()]);
   await expect(button(page, "Log in with devs")).toHaveCount(0);
   await logIn();

@@ -76,7 +76,7 @@ function Credentials({ primary }: { primary: boolean }) {
 }
 
 function Methods() {
-  // The page ignores a failure, because older control nodes lack the route and passwords do not need it.
+  // The page ignores a failure, because a login with a password does not need the list.
   const options = useResource<Api["LoginOption"][]>("/login/oidc").data ?? [];
   return (
     <>

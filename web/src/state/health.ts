@@ -33,8 +33,6 @@ const NORMAL_CAUSES: Api["Cause"][] = [
   "updating",
   "promotion",
 ];
-const BLOCKED = ["not_placed", "dependency_missing", "dependency_failed"];
-const NORMAL_WAITS = ["rolling_out", "dependency_waiting", "replacing"];
 
 export const statusHealth = (status: string): Health => ({
   tone: TONES.get(status) ?? "bad",
@@ -50,7 +48,7 @@ export function rowHealth(row: Row): Health {
   if (row.is_schedule) return { tone: "idle", label: row.reason === "suspended" ? "Suspended" : "Scheduled" };
   if (row.reason === "stopped") return { tone: "idle", label: "Stopped" };
   if (row.unhealthy) return { tone: "warn", label: "Unhealthy" };
-  return row.verdict ? verdictHealth(row, row.verdict, plain) : releasedHealth(row, plain);
+  return verdictHealth(row, row.verdict, plain);
 }
 
 function verdictHealth(row: Row, { phase, cause }: Api["Verdict"], plain: Health): Health {
@@ -64,16 +62,6 @@ function verdictHealth(row: Row, { phase, cause }: Api["Verdict"], plain: Health
     return row.ready ? { tone: "warn", label: "Degraded" } : { tone: "bad", label: "Down" };
   if (row.reason === "unproven") return { tone: "warn", label: "Unproven" };
   if (row.ready >= row.desired) return { ...plain, tone: "busy" };
-  return { tone: "busy", label: row.parent_id ? "Updating" : row.status === "running" ? "Not ready" : plain.label };
-}
-
-/** The rules for a cluster without verdicts. */
-function releasedHealth(row: Row, plain: Health): Health {
-  if (BLOCKED.includes(row.reason ?? "")) return { tone: "warn", label: row.ready ? "Degraded" : "Blocked" };
-  if (row.kind === "job") return { ...plain, tone: "busy" };
-  if (row.desired === 0) return { tone: "idle", label: "Scaled to 0" };
-  if (row.ready >= row.desired) return plain;
-  if (row.reason ? !NORMAL_WAITS.includes(row.reason) : row.restarts) return { tone: "warn", label: "Degraded" };
   return { tone: "busy", label: row.parent_id ? "Updating" : row.status === "running" ? "Not ready" : plain.label };
 }
 

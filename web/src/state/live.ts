@@ -38,7 +38,7 @@ function merge(old: Live, update: Update): Live {
     old.nodes;
   if (!update.complete && !update.deployments.length && !update.removed.length) return { ...old, nodes };
   const outdated = new Set([...update.removed, ...update.deployments.map((row) => row.id)]);
-  const judged = update.deployments.map((row) => ({ ...row, verdict: update.verdicts?.[row.id] }));
+  const judged = update.deployments.map((row) => ({ ...row, verdict: update.verdicts?.[row.id] as Api["Verdict"] }));
   const rows = (update.complete ? [] : old.rows.filter((row) => !outdated.has(row.id))).concat(judged);
   rows.sort((a, b) => compare(a.namespace, b.namespace) || compare(a.name, b.name) || rank(a) - rank(b));
   const latest = new Map(rows.map((row) => [fullName(row), row]));

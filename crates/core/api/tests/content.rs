@@ -95,7 +95,7 @@ fn typed_fields_keep_their_types() {
     let sent = Node::from_yaml(text).unwrap().to_json().to_string();
     assert!(
         sent.contains(r#""use_host_auth":true"#) && sent.contains(r#""replicas":2"#),
-        "earlier releases expect this form: {sent}"
+        "text has one form: {sent}"
     );
 }
 

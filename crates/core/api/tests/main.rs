@@ -3,8 +3,11 @@
 
 mod compose;
 mod content;
+mod documented_calls;
+mod formats;
 mod job_and_container_fields;
 mod manifest;
 mod reference;
 mod schema;
+mod server;
 mod validator;

@@ -50,7 +50,7 @@ pub use specification::spec_limits;
 pub use specification::update::{UpdateOrder, UpdateParallelism, UpdatePolicy};
 pub use specification::upload::{Upload, UploadChanges};
 pub use validate::violation::{Rule, Violation};
-pub use validate::check;
+pub use validate::{check, check as validate};
 pub use values::backoff::Backoff;
 pub use values::calendar::{Calendar, CalendarError};
 pub use values::error_text::without_error_number;

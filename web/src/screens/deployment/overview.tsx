@@ -82,7 +82,7 @@ function Instances({ row, instances }: { row: Row; instances: Api["Instance"][] 
   );
 }
 
-export function Overview({ row, details, versions }: { row: Row; details: Api["DeploymentDetails"]; versions: Row[] }) {
+export function Overview({ row, details, versions }: { row: Row; details: Api["Deployment"]; versions: Row[] }) {
   const events = useResource<Api["DeploymentEvent"][]>(`/deployments/${row.id}/events?limit=200`, {
     watch: row,
     everyMs: 30_000,

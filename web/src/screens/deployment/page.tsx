@@ -18,7 +18,7 @@ import { Overview } from "./overview";
 import { Rollback } from "./rollback";
 import { Shell } from "./shell";
 
-function Actions({ row, details }: { row: Application; details?: Api["DeploymentDetails"] }) {
+function Actions({ row, details }: { row: Application; details?: Api["Deployment"] }) {
   const common = { subject: fullName(row), needs: "deployments:write" } as const;
   const post = (action: string, body?: object) => request("POST", `/deployments/${row.id}/${action}`, body);
   const worker = row.kind !== "job";
@@ -94,7 +94,7 @@ export function Deployment({ namespace, name, tab }: { namespace: string; name: 
   const id = useParameter("id");
   const versions = rows.filter((row) => row.name === name && row.namespace === namespace);
   const row = versions.find((version) => version.id === id) ?? latest.get(fullName({ namespace, name }));
-  const details = useResource<Api["DeploymentDetails"]>(!!row && `/deployments/${row.id}`, { watch: row });
+  const details = useResource<Api["Deployment"]>(!!row && `/deployments/${row.id}`, { watch: row });
   if (!row)
     return (
       <Page title={name}>

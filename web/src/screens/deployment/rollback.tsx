@@ -9,9 +9,9 @@ import { Changes } from "../../ui/changes";
 import { Notice } from "../../ui/layout";
 import { Facts, Message } from "../../ui/values";
 
-type Version = Pick<Api["DeploymentDetails"], "manifest" | "image_digest">;
+type Version = Pick<Api["Deployment"], "manifest" | "image_digest">;
 
-const read = (id: string) => request<Api["DeploymentDetails"]>("GET", `/deployments/${id}`);
+const read = (id: string) => request<Api["Deployment"]>("GET", `/deployments/${id}`);
 
 function describe(role: string, { manifest, image_digest }: Version) {
   const isProcess = manifest?.runtime === "process";

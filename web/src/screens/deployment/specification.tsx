@@ -18,7 +18,7 @@ const code = (text?: string | null) => text && <code>{text}</code>;
 const list = <T,>(items: T[] | undefined, show: (item: T) => ComponentChildren) =>
   !!items?.length && items.map((item) => <p key={JSON.stringify(item)}>{show(item)}</p>);
 
-function address({ host, path, tls, listen }: Api["RouteSpec"]) {
+function address({ host, path, tls, listen }: Api["ManifestRoute"]) {
   if (!host) return `TCP port ${listen} of the ingress nodes`;
   const url = `${tls === false ? "http" : "https"}://${host}${path ?? ""}`;
   return host.includes("*") ? (
@@ -64,7 +64,7 @@ function otherFields(manifest: Api["ManifestDeployment"]) {
   );
 }
 
-function Summary({ row, details }: { row: Row; details: Api["DeploymentDetails"] }) {
+function Summary({ row, details }: { row: Row; details: Api["Deployment"] }) {
   const dependency = ({ deployment: name, condition }: Api["ManifestDependency"]) => (
     <>
       <a href={linkTo({ namespace: row.namespace, name: String(name) })}>{name}</a> <small>must be {condition}</small>
@@ -100,7 +100,7 @@ function Summary({ row, details }: { row: Row; details: Api["DeploymentDetails"]
   );
 }
 
-export function Specification({ row, details }: { row: Row; details: Api["DeploymentDetails"] }) {
+export function Specification({ row, details }: { row: Row; details: Api["Deployment"] }) {
   const asYaml = useParameter("view") === "yaml";
   const yaml = toYaml(row.name, details.manifest ?? {});
   return (

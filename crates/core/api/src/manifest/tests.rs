@@ -132,7 +132,7 @@ fn a_job_with_replicas_is_accepted_with_a_warning() {
     let manifest = read(&format!("{JOB}    replicas: 4\n")).unwrap();
     assert_eq!(manifest.deployments[0].spec.replicas, 1);
     assert_eq!(
-        manifest.deployments[0].warnings,
+        manifest.deployments[0].warnings.texts(),
         ["a job runs only one instance, so replicas: 4 is ignored: for several instances, write completions and parallelism"]
     );
 }
@@ -232,7 +232,7 @@ fn unusual_white_space_is_reported() {
         ("{\n  // all\n  \"deployments\": {}}", "JSON has no comments: remove the one in line 2"),
     ] {
         let told = match read(text) {
-            Err(ManifestError::Syntax { message }) => message,
+            Err(ManifestError::Syntax { message } | ManifestError::Foreign { message }) => message,
             Err(ManifestError::Invalid(all)) => all.into_iter().map(|violation| violation.message).collect::<Vec<_>>().join("\n"),
             Ok(manifest) => panic!("{text} is read as {manifest:?}"),
         };

@@ -56,7 +56,7 @@ pub struct OneOffJob {
 
 impl OneOffJob {
     /// A job without a release and without warnings.
-    pub const fn new(id: DeploymentId, name: String, revision: u64) -> Self {
-        Self { id, name, release: None, warnings: Vec::new(), revision }
+    pub fn new(id: DeploymentId, name: String, revision: u64) -> Self {
+        Self { id, name, release: None, warnings: super::Warnings::default(), revision }
     }
 }

@@ -63,7 +63,7 @@ impl Transfer {
             total_bytes: 0,
             message: String::new(),
             backup: None,
-            warnings: Vec::new(),
+            warnings: super::Warnings::default(),
             kept_as: None,
             kept_is_lost: false,
             created_at,

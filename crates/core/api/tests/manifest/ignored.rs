@@ -68,7 +68,7 @@ fn interpolate_without_a_boolean_is_a_warning() {
     }
 }
 
-/// Leaders and servers of earlier releases reject `0/15`.
+/// A stored schedule has no open step, such as `0/15`.
 #[test]
 fn an_open_cron_step_is_sent_and_stored_as_a_range() {
     for (schedule, sent) in [("'0/15 * * * *'", "/schedule"), ("{cron: '0/15 * * * *'}", "/schedule/cron")] {

@@ -48,7 +48,7 @@ pub(super) async fn delete(client: &Client, namespace: &str, yes: bool, stopping
         print_note(&describe(volume, &statuses));
     }
     let workers = deployments.iter().filter(|one| one.kind == Kind::Worker);
-    describe_anonymous(client, workers).await?.iter().for_each(|line| print_note(line));
+    workers.flat_map(describe_anonymous).collect::<BTreeSet<_>>().iter().for_each(|line| print_note(line));
     deployments.iter().flat_map(describe_folders).collect::<BTreeSet<_>>().iter().for_each(|line| print_note(line));
     if !yes && !confirm(&format!("delete namespace {namespace} with all its contents, including named and anonymous volumes?"))? {
         return Ok(false);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ring_api::client::Client;
-use ring_api::model::{Canary, CanaryPhase, Cause, Deployment, RolloutPhase, Verdict};
+use ring_api::model::{Canary, CanaryPhase, Cause, Deployment, RolloutPhase};
 use ring_types::{Condition, DeploymentId, Timestamp};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -82,11 +82,11 @@ impl Canaries {
     }
 
     /// Records the deployments that wait for the promotion of a dependency.
-    pub(crate) fn record_dependents(&mut self, found: &[(Deployment, Verdict)]) {
-        let waits = |(one, verdict): &&(Deployment, Verdict)| {
-            verdict.cause == Some(Cause::Promotion) && one.conditions.contains(&Condition::Waiting)
+    pub(crate) fn record_dependents(&mut self, found: &[Deployment]) {
+        let waits = |one: &&Deployment| {
+            one.verdict.cause == Some(Cause::Promotion) && one.conditions.contains(&Condition::Waiting)
         };
-        self.dependents = found.iter().filter(waits).map(|(one, _)| one.id).collect();
+        self.dependents = found.iter().filter(waits).map(|one| one.id).collect();
     }
 
     /// Whether only a promotion can advance the open deployments.
