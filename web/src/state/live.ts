@@ -2,7 +2,7 @@ import { ApiError } from "../api/client";
 import { failOver } from "../api/login";
 import { reloadResources } from "../api/resource";
 import { follow } from "../api/stream";
-import type { Node, Row, Update } from "../api/types";
+import type { Api, Node, Row, Update } from "../api/types";
 import { type Application, applications } from "./applications";
 import { isFailedUpdate } from "./health";
 import { Store } from "./store";

@@ -3,8 +3,6 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
-use ring_api::client::ClientError;
-use ring_api::errors::ErrorCode;
 
 use crate::amounts::{counted, format_size};
 use crate::error::{CliError, Exit};

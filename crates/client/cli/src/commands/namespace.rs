@@ -7,7 +7,7 @@ use std::io::IsTerminal;
 use clap::{Args, Subcommand};
 use ring_api::client::{Client, ClientError};
 use ring_api::model::{JobRetention, Namespace, PruneReply};
-use ring_types::{DeploymentId, SecurityLevel, Span};
+use ring_types::{SecurityLevel, Span};
 
 use super::audit::AuditArgs;
 use super::resource::StopTimeout;
@@ -241,6 +241,8 @@ async fn with_suggestion<T>(client: &Client, requested: &str, done: Result<T, Cl
 
 #[cfg(test)]
 mod tests {
+    use ring_types::DeploymentId;
+
     use super::*;
 
     #[test]

@@ -1,7 +1,7 @@
 //! Shared parts of the commands that read the past. Their names can belong to deleted objects, so they need no lookup.
 
 use clap::Args;
-use ring_api::client::{Client, ClientError};
+use ring_api::client::Client;
 use ring_api::model::MissingNode;
 use ring_api::query::HistoryQuery;
 use ring_types::Timestamp;

@@ -94,7 +94,7 @@ impl DiffStyle {
     }
 }
 
-fn plan_lines(details: &style: DiffStyle) -> Vec<String> {
+fn plan_lines(plan: &PlanReply, style: DiffStyle) -> Vec<String> {
     let mut lines = Vec::new();
     for namespace in plan.namespaces.iter().filter(|namespace| namespace.outcome != ApplyOutcome::Unchanged) {
         lines.push(style.title(namespace.outcome, &format!("namespace {} {}", namespace.name, namespace.outcome)));

@@ -53,7 +53,7 @@ let deployment = &mut Deployment { manifest: None, previous: None, warnings: War
 }
 
 /// The fields that say whether a deployment works.
-pub(crate) fn deployment_summary(details: &canary: Option<&Canary>) -> String {
+pub(crate) fn deployment_summary(deployment: &Deployment, canary: Option<&Canary>) -> String {
     let facts = [
         ("name", deployment.full_name()),
         ("id", deployment.id.to_string()),

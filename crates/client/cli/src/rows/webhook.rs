@@ -3,7 +3,7 @@
 use ring_api::model::{Delivery, Webhook};
 
 use crate::output::{Cell, Row};
-use crate::resolve::{Named, named};
+use crate::resolve::named;
 
 impl Row for Webhook {
     const COLUMNS: &'static [(&'static str, bool)] = &[

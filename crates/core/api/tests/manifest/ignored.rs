@@ -52,7 +52,7 @@ fn fields_with_an_effect_are_no_warning() {
         "config: {server: r.example, image_pull_secret: s, user: {privileged: true}}",
         "volumes: [{type: bind, source: /a, driver: local, destination: /b}]",
     ] {
-        assert_eq!(deployment(written).warnings, [""; 0], "{written}");
+        assert_eq!(deployment(written).warnings.texts(), [""; 0], "{written}");
     }
 }
 

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use ring_api::client::Client;
-use ring_api::model::{Deployment, DeploymentDetails, RolloutPhase};
+use ring_api::model::{Deployment, RolloutPhase};
 use ring_api::query::DeploymentQuery;
 use ring_types::{DeploymentId, DeploymentStatus, Kind};
 
