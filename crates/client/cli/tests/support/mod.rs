@@ -73,12 +73,17 @@ fn serve(stream: TcpStream, answer: &dyn Fn(&Request) -> Answer, seen: &Mutex<Ve
     let mut reader = BufReader::new(stream.try_clone().unwrap());
     let mut writer = stream;
     while let Some(request) = read(&mut reader) {
+        // The client asks for the data format before its first change. The tests of `ring-api` count these requests.
+        if request.path == "/healthz" {
+            whole(&mut writer, 200, "application/json", r#"{"status": "ok"}"#);
+            continue;
+        }
         seen.lock().unwrap().push(request.clone());
         let keep = match answer(&request) {
             Answer::Json(status, body) => whole(&mut writer, status, "application/json", &body),
             Answer::Problem(status, body) => whole(&mut writer, status, "application/problem+json", &body),
             Answer::Events(text, cut) => {
-                let head = "HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\ntransfer-encoding: chunked\r\n\r\n";
+                let head = status_line(200) + "content-type: text/event-stream\r\ntransfer-encoding: chunked\r\n\r\n";
                 let end = if cut == Cut::Orderly { "0\r\n\r\n" } else { "" };
                 let chunk = if text.is_empty() { String::new() } else { format!("{:x}\r\n{text}\r\n", text.len()) };
                 writer.write_all(format!("{head}{chunk}{end}").as_bytes()).unwrap();
@@ -86,7 +91,7 @@ fn serve(stream: TcpStream, answer: &dyn Fn(&Request) -> Answer, seen: &Mutex<Ve
             }
             Answer::Lost => false,
             Answer::Socket(session) => {
-                let head = "HTTP/1.1 101 X\r\nconnection: upgrade\r\nupgrade: websocket\r\nsec-websocket-protocol: ring.exec.v1";
+                let head = status_line(101) + "connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-protocol: ring.exec.v1";
                 let accept = derive_accept_key(request.headers["sec-websocket-key"].as_bytes());
                 write!(writer, "{head}\r\nsec-websocket-accept: {accept}\r\n\r\n").unwrap();
                 return session(&mut WebSocket::from_raw_socket(writer, Role::Server, None));
@@ -98,8 +103,13 @@ fn serve(stream: TcpStream, answer: &dyn Fn(&Request) -> Answer, seen: &Mutex<Ve
     }
 }
 
+/// The first line of a reply, and the header with the data format.
+fn status_line(status: u16) -> String {
+    format!("HTTP/1.1 {status} X\r\n{}: {}\r\n", ring_api::FORMAT_HEADER, ring_types::DataFormat::CURRENT)
+}
+
 fn whole(writer: &mut TcpStream, status: u16, kind: &str, body: &str) -> bool {
-    let head = format!("HTTP/1.1 {status} X\r\ncontent-type: {kind}\r\ncontent-length: {}\r\n\r\n", body.len());
+    let head = format!("{}content-type: {kind}\r\ncontent-length: {}\r\n\r\n", status_line(status), body.len());
     writer.write_all((head + body).as_bytes()).is_ok()
 }
 

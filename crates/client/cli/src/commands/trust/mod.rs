@@ -57,10 +57,7 @@ pub(crate) enum TrustCommand {
 }
 
 pub(crate) async fn run(context: &Context, command: TrustCommand) -> Result<Reply, CliError> {
-    dispatch(context, &context.client()?, command).await.map_err(|error| match error {
-        CliError::Api(error) => error.into().into(),
-        other => other,
-    })
+    dispatch(context, &context.client()?, command).await
 }
 
 async fn dispatch(context: &Context, client: &Client, command: TrustCommand) -> Result<Reply, CliError> {
