@@ -249,5 +249,4 @@ mod tests {
         assert!(manifest_step(&file.display().to_string()).ends_with("web.yaml"));
         assert!(manifest_step("standard input").ends_with("--offline FILE"));
     }
-
 }

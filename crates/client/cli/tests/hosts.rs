@@ -78,7 +78,6 @@ fn member(addresses: Arc<std::sync::Mutex<Vec<String>>>, is_down: Arc<AtomicBool
                 let user = json!({ "id": ID, "username": "admin", "role": "admin" });
                 Answer::Json(200, json!({ "token": "session", "expires_at": null, "user": user }).to_string())
             }
-            "/healthz" => Answer::Json(200, r#"{"status":"ok"}"#.to_owned()),
             "/cluster" => {
                 let members: Vec<_> = addresses.lock().unwrap().iter().map(member).collect();
                 let status = json!({ "id": ID, "member": 1, "leader": 1, "members": members, "quorum": true,

@@ -39,7 +39,7 @@ impl Digest {
                 let mut last = Arc::clone(&last).lock_owned().await;
                 let state = current();
                 if !last.is_at(state.revision()) {
-                    let _ = spawn_blocking(move || last.advance(&state)).await;
+                    let _ = spawn_blocking(move || last.of(&state)).await;
                 }
             }
         };
@@ -60,23 +60,23 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_does_not_keep_rows_that_are_deleted_later() {
-            let (mut state, name) = (State::default(), Name::new("shop").unwrap());
-            apply(&mut state, Command::CreateNamespace { name: name.clone() });
-            let digest = Digest { interval: Duration::from_millis(1), ..Digest::default() };
-            let row = Arc::downgrade(state.namespace(&name).unwrap());
-            digest.of(state.clone()).await.unwrap();
-            apply(&mut state, Command::DeleteNamespace { name });
-            assert!(row.upgrade().is_some());
+        let (mut state, name) = (State::default(), Name::new("shop").unwrap());
+        apply(&mut state, Command::CreateNamespace { name: name.clone() });
+        let digest = Digest { interval: Duration::from_millis(1), ..Digest::default() };
+        let row = Arc::downgrade(state.namespace(&name).unwrap());
+        digest.of(state.clone()).await.unwrap();
+        apply(&mut state, Command::DeleteNamespace { name });
+        assert!(row.upgrade().is_some());
 
-            let (current, (asked, mut rounds)) = (state.clone(), tokio::sync::watch::channel(0));
-            let counted = move || {
-                asked.send_modify(|round| *round += 1);
-                current.clone()
-            };
-            digest.follow(counted, &CancellationToken::new());
-            // The second round starts after the first one has advanced the digest.
-            tokio::time::timeout(Duration::from_secs(30), rounds.wait_for(|round| *round >= 2)).await.unwrap().unwrap();
-            assert!(row.upgrade().is_none());
-            assert_eq!(digest.of(state.clone()).await.unwrap(), StateDigest::default().of(&state));
+        let (current, (asked, mut rounds)) = (state.clone(), tokio::sync::watch::channel(0));
+        let counted = move || {
+            asked.send_modify(|round| *round += 1);
+            current.clone()
+        };
+        digest.follow(counted, &CancellationToken::new());
+        // The second round starts after the first one has advanced the digest.
+        tokio::time::timeout(Duration::from_secs(30), rounds.wait_for(|round| *round >= 2)).await.unwrap().unwrap();
+        assert!(row.upgrade().is_none());
+        assert_eq!(digest.of(state.clone()).await.unwrap(), StateDigest::default().of(&state));
     }
 }

@@ -77,7 +77,7 @@ mod tests {
         for format in [None, Some(DataFormat::CURRENT.0 - 1)] {
             for (method, path) in [(Method::GET, "/cluster"), (Method::POST, "/login"), (Method::POST, "/deployments")] {
                 let problem = check(&method, path, "ring/0.1.0", format).unwrap();
-                assert!(problem.is(ErrorCode::RequestFormat), "{problem:?}");
+                assert!(problem.is(ErrorCode::FormatMismatch), "{problem:?}");
                 // Clients repeat a request after 429 and 502 to 504, and give 400 to 409 and 422 a meaning of their own.
                 assert_eq!(problem.status, 412);
                 assert_eq!(problem.hint.unwrap(), "install the release of the cluster on this machine");

@@ -101,7 +101,7 @@ codes! {
         "List the objects of this type.";
     ObjectState = "object.state", 409: "The state of the object does not allow this action.", "Correct this cause, then try again.";
     RequestBody = "request.body", 400: "The body is not valid JSON for this path, or not a valid part of an image.", "Compare it with `/openapi.json`.";
-    RequestFormat = "request.format", 412: "The command line or `ring-api` has another data format than the control node. Nothing was changed.",
+    FormatMismatch = "request.format", 412: "The command line or `ring-api` has another data format than the control node. Nothing was changed.",
         "Install the release of the cluster on the machine of the client. If the client is newer, run `ring host upgrade`.";
     RequestHttps = "request.https", 400: "The port uses HTTPS, but the request came as plain HTTP. Its content was sent unencrypted.",
         "Use `https://` in the address. `ring login` shows what else is required. Change a token or password that was sent.";

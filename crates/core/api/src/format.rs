@@ -25,7 +25,7 @@ pub fn mismatch(client: Option<DataFormat>, control_node: Option<DataFormat>) ->
     } else {
         "install the release of the cluster on this machine"
     };
-    Problem::new(ErrorCode::RequestFormat, detail).with_hint(hint)
+    Problem::new(ErrorCode::FormatMismatch, detail).with_hint(hint)
 }
 
 fn named(format: Option<DataFormat>) -> String {

@@ -1,7 +1,7 @@
 //! Tests that texts keep their spelling from the manifest to the specification, in YAML and in JSON.
 
 use proptest::prelude::*;
-use ring_api::manifest::{Node, Manifest, Variables, interpolate};
+use ring_api::manifest::{Manifest, Node, Variables, interpolate};
 use ring_types::{EnvValue, Specification};
 
 fn from_yaml(text: &str) -> Manifest {
@@ -93,10 +93,7 @@ fn typed_fields_keep_their_types() {
         assert!(spec.config.use_host_auth && !spec.health_checks[0].readiness);
     }
     let sent = Node::from_yaml(text).unwrap().to_json().to_string();
-    assert!(
-        sent.contains(r#""use_host_auth":true"#) && sent.contains(r#""replicas":2"#),
-        "text has one form: {sent}"
-    );
+    assert!(sent.contains(r#""use_host_auth":true"#) && sent.contains(r#""replicas":2"#), "text has one form: {sent}");
 }
 
 #[test]

@@ -18,7 +18,7 @@ fn answer(request: &Request) -> Value {
 
 fn mismatch(error: Option<ClientError>) -> Box<Problem> {
     let Some(ClientError::Problem(problem)) = error else { panic!("expected a problem, found {error:?}") };
-    assert!(problem.is(ErrorCode::RequestFormat) && !ClientError::Problem(problem.clone()).retryable(), "{problem:?}");
+    assert!(problem.is(ErrorCode::FormatMismatch) && !ClientError::Problem(problem.clone()).retryable(), "{problem:?}");
     problem
 }
 
@@ -31,7 +31,10 @@ async fn only_a_first_change_needs_a_request_for_the_format() {
     let reader = client(&server.address);
     reader.nodes().await.unwrap();
     reader.delete_namespace("c").await.unwrap();
-    assert_eq!(server.lines(), ["GET /healthz", "DELETE /namespaces/a", "DELETE /namespaces/b", "GET /nodes", "DELETE /namespaces/c"]);
+    assert_eq!(
+        server.lines(),
+        ["GET /healthz", "DELETE /namespaces/a", "DELETE /namespaces/b", "GET /nodes", "DELETE /namespaces/c"]
+    );
     assert!(server.seen().iter().all(|request| request.format == Some(CURRENT.to_string())));
 }
 
@@ -44,7 +47,10 @@ async fn no_change_and_no_command_reaches_another_format() {
         let server = Server::start(format, answer);
         let client = client(&server.address);
         let problem = mismatch(client.delete_namespace("a").await.err());
-        assert_eq!(problem.detail, format!("this client has data format {CURRENT}, but the control node has data format {named}"));
+        assert_eq!(
+            problem.detail,
+            format!("this client has data format {CURRENT}, but the control node has data format {named}")
+        );
         assert!(problem.hint.unwrap().starts_with(remedy));
         mismatch(client.exec(ID, &ExecQuery::default()).await.err());
         mismatch(client.nodes().await.err());

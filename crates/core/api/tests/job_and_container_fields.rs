@@ -1,6 +1,6 @@
 //! Tests of the fields for schedules, parallel jobs and containers: serialized forms, variables and error messages.
 
-use ring_api::manifest::{ManifestError, Node, Manifest, Variables, interpolate};
+use ring_api::manifest::{Manifest, ManifestError, Node, Variables, interpolate};
 use ring_types::Specification;
 use serde_json::{Value, json};
 

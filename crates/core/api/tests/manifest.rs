@@ -11,7 +11,7 @@ use crate::validator;
 use std::collections::BTreeSet;
 
 use ring_api::manifest::{
-    ConfigEntry, Defaults, ManifestError, Node, DeploymentEntry, Manifest, SECTIONS, Section, set_defaults, take_in_files,
+    ConfigEntry, Defaults, DeploymentEntry, Manifest, ManifestError, Node, SECTIONS, Section, set_defaults, take_in_files,
 };
 use ring_types::ingress::{RouteProtocol, RouteTls};
 use ring_types::{

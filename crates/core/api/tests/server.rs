@@ -34,7 +34,8 @@ impl Server {
                 let request = read(&stream);
                 let body = answer(&request).to_string();
                 seen.lock().unwrap().push(request);
-                let head = format!("{header}content-type: application/json\r\ncontent-length: {}\r\nconnection: close", body.len());
+                let head =
+                    format!("{header}content-type: application/json\r\ncontent-length: {}\r\nconnection: close", body.len());
                 stream.write_all(format!("HTTP/1.1 200 OK\r\n{head}\r\n\r\n{body}").as_bytes()).unwrap();
             }
         });

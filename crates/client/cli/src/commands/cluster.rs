@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
 use ring_api::model::{ClusterStatus, CreateJoinToken, JoinRole, Member, MemberRole, NodeDetails, NodeProblem, OpenProblem};
-use ring_types::{MemberId, Span, DataFormat};
+use ring_types::{DataFormat, MemberId, Span};
 use serde::Serialize;
 
 use super::audit::AuditArgs;
@@ -260,7 +260,11 @@ async fn token(client: &Client, command: TokenCommand) -> Result<Reply, CliError
 }
 
 /// Creates a token for the replacement of a node.
-pub(super) async fn replacement_token(client: &Client, node: &str, request: &CreateJoinToken) -> Result<ring_api::model::JoinToken, CliError> {
+pub(super) async fn replacement_token(
+    client: &Client,
+    node: &str,
+    request: &CreateJoinToken,
+) -> Result<ring_api::model::JoinToken, CliError> {
     Ok(client.create_replacement_token(node, request).await?.object)
 }
 

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use ring_api::model::{Canary, CanaryPhase, CanaryVersion, Deployment, DeploymentOptions, ExitStatus, FailingCheck, Instance, Network, Cause, Phase, Verdict, Warnings};
+use ring_api::model::{
+    Canary, CanaryPhase, CanaryVersion, Cause, Deployment, DeploymentOptions, ExitStatus, FailingCheck, Instance, Network, Phase,
+    Verdict, Warnings,
+};
 use ring_types::{
     DeploymentId, DeploymentStatus, EnvValue, ImageConfig, InstanceId, InstanceState, Kind, Placement, Resources, RestartPolicy,
     RuntimeKind, Timestamp,

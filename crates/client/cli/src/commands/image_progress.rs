@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
-
 use crate::amounts::{counted, format_size};
 use crate::error::{CliError, Exit};
 use crate::output::{ProgressDisplay, TransferProgress, print_note};
@@ -92,4 +91,3 @@ pub(super) fn image_error(subject: &str, error: Error) -> CliError {
         other => CliError::failed(format!("{subject}: {other}"), other.hint().unwrap_or("correct this, then repeat the command")),
     }
 }
-

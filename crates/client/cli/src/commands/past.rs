@@ -94,4 +94,3 @@ pub(super) fn incomplete(missing: &[MissingNode]) -> Vec<String> {
         .map(|gap| format!("the result is incomplete, because node '{}' is missing: {}", gap.node, gap.reason))
         .collect()
 }
-

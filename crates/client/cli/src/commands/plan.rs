@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use owo_colors::{OwoColorize, Style};
 use ring_api::model::{
-    AppliedRelease, ApplyOutcome, FieldChange, Manner, NOT_SHOWN, PlanReply, PlannedConfig, PlannedDeployment,
-    PlannedInstance, ReleaseChange, ReleaseEffect,
+    AppliedRelease, ApplyOutcome, FieldChange, Manner, NOT_SHOWN, PlanReply, PlannedConfig, PlannedDeployment, PlannedInstance,
+    ReleaseChange, ReleaseEffect,
 };
 use serde::Serialize;
 use serde_json::Value;

@@ -40,9 +40,7 @@ pub(crate) async fn run(context: &Context, args: Run) -> Result<Reply, CliError>
     let reply = client.apply(&request(&client, &args, &namespace, &name).await?, false).await?;
     reply.deployments.iter().flat_map(|applied| &applied.warnings).for_each(|warning| print_warning(warning));
     let Some(applied) = reply.deployments.first() else {
-        return Err(CliError::Usage(
-            "the control node has not created the job: see its log".to_owned(),
-        ));
+        return Err(CliError::Usage("the control node has not created the job: see its log".to_owned()));
     };
     if args.detach {
         return Ok(Reply::line(full_name.clone()).note(format!("show its output with: ring logs -f {full_name}")));

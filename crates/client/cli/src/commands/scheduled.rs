@@ -1,8 +1,8 @@
 //! Shared parts of the commands that accept a scheduled job.
 
-use ring_types::{Reason};
 use ring_api::client::Client;
 use ring_api::model::{Deployment, Schedule};
+use ring_types::Reason;
 
 use crate::error::CliError;
 use crate::output::print_note;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
-use ring_api::model::{Delivery, DeliveryState, Redelivered, CreateWebhook};
+use ring_api::model::{CreateWebhook, Delivery, DeliveryState, Redelivered};
 use ring_types::{EventFilter, HookKind, WebhookFormat, WebhookId};
 use tokio::time::{Instant, sleep};
 

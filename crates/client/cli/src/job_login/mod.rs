@@ -114,4 +114,3 @@ fn explain_end(error: ClientError) -> ClientError {
     let detail = format!("the token has ended, and its renewal failed: {error}");
     ClientError::Problem(Box::new(Problem::new(ErrorCode::WrongLogin, detail).with_hint(hint)))
 }
-

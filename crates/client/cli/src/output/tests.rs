@@ -136,11 +136,7 @@ fn webhooks_and_deliveries() {
           {{id: 2a2b0000-0000-5000-8000-000000000001, number: 78, state: pending, kind: cluster.leader_changed, at: {time},
            object: {{type: cluster, id: {ID}}}, attempts: 0, next_at: {time}}}]"
     );
-    insta::assert_snapshot!(format!(
-        "{}\n\n{}",
-        table_and_wide::<Webhook>(&webhooks),
-        table_and_wide::<Delivery>(&deliveries)
-    ));
+    insta::assert_snapshot!(format!("{}\n\n{}", table_and_wide::<Webhook>(&webhooks), table_and_wide::<Delivery>(&deliveries)));
 }
 
 #[test]

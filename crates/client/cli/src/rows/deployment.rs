@@ -39,7 +39,8 @@ impl View for DeploymentView {
             return ObjectView(self).render(format, terminal);
         }
         // The warnings go to standard error.
-let deployment = &mut Deployment { manifest: None, previous: None, warnings: Warnings::default(), ..self.deployment.clone() };
+        let deployment =
+            &mut Deployment { manifest: None, previous: None, warnings: Warnings::default(), ..self.deployment.clone() };
         for (name, value) in &mut deployment.environment {
             if let ring_types::EnvValue::Plain(text) = value {
                 *text = crate::passwords::hide(name, text);
@@ -268,8 +269,12 @@ mod tests {
         assert_eq!(shown(&worker()).0, "2/3", "a server that does not report readiness");
         let zero = Deployment { replicas: 0, ready_replicas: Some(0), desired_replicas: 0, ..worker() };
         assert_eq!(shown(&zero), ("0/0".into(), "scaled to zero".into()));
-        let stopped =
-            Deployment { status: DeploymentStatus::Pending, reason: Some(ring_types::Reason::Stopped), desired_replicas: 3, ..zero };
+        let stopped = Deployment {
+            status: DeploymentStatus::Pending,
+            reason: Some(ring_types::Reason::Stopped),
+            desired_replicas: 3,
+            ..zero
+        };
         assert_eq!(shown(&stopped), ("0/3".into(), "stopped".into()));
         assert_eq!(shown(&Deployment { replicas: 1, ..stopped }).1, "stopping");
     }
@@ -301,9 +306,9 @@ mod tests {
 
     #[test]
     fn people_see_the_fields_that_only_the_manifest_has() {
-        let manifest =
-            serde_json::json!({ "replicas": "all", "restart": { "on": "never" }, "init": true });
-        let view = DeploymentView { deployment: Deployment { manifest: manifest.as_object().cloned(), ..worker() }, canary: None };
+        let manifest = serde_json::json!({ "replicas": "all", "restart": { "on": "never" }, "init": true });
+        let view =
+            DeploymentView { deployment: Deployment { manifest: manifest.as_object().cloned(), ..worker() }, canary: None };
         let text = view.render(Format::Table, TerminalInfo::default()).unwrap();
         assert!(["manifest.replicas", "restart.on", "init"].iter().all(|field| text.contains(field)), "{text}");
     }

@@ -1,6 +1,6 @@
 //! Tables of ingress nodes, routes and certificates.
 
-use ring_api::model::{Certificate, DnsZone, Ingress, IngressSettings, ListedRoute, IngressNode};
+use ring_api::model::{Certificate, DnsZone, Ingress, IngressNode, IngressSettings, ListedRoute};
 use ring_types::Timestamp;
 use ring_types::ingress::RouteProtocol;
 

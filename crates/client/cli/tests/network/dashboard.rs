@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::support::{Answer, Home, Request, Stub};
+use crate::support::{Answer, Home, Request, Stub, status_line};
 
 const HEADER: &str = "x-ring-dashboard: 1";
 
@@ -123,11 +123,13 @@ fn a_change_is_repeated_with_its_key_and_a_command_is_not_repeated() {
 
 /// Replies with a stream that does not end, or upgrades the connection and returns its input.
 fn serve_stream(mut tcp: TcpStream) {
-    let is_upgrade = read_until(&mut tcp, "\r\n\r\n").contains("upgrade: websocket");
-    let reply = if is_upgrade {
-        "HTTP/1.1 101 X\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n"
+    let request = read_until(&mut tcp, "\r\n\r\n");
+    let reply = if request.starts_with("GET /healthz") {
+        status_line(200) + "connection: close\r\ncontent-length: 0\r\n\r\n"
+    } else if request.contains("upgrade: websocket") {
+        status_line(101) + "connection: upgrade\r\nupgrade: websocket\r\n\r\n"
     } else {
-        "HTTP/1.1 200 X\r\nconnection: close\r\ncontent-type: text/event-stream\r\n\r\ndata: first\n\n"
+        status_line(200) + "connection: close\r\ncontent-type: text/event-stream\r\n\r\ndata: first\n\n"
     };
     tcp.write_all(reply.as_bytes()).unwrap();
     for line in BufReader::new(tcp.try_clone().unwrap()).lines().map_while(Result::ok) {

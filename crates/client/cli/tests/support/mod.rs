@@ -104,7 +104,7 @@ fn serve(stream: TcpStream, answer: &dyn Fn(&Request) -> Answer, seen: &Mutex<Ve
 }
 
 /// The first line of a reply, and the header with the data format.
-fn status_line(status: u16) -> String {
+pub(crate) fn status_line(status: u16) -> String {
     format!("HTTP/1.1 {status} X\r\n{}: {}\r\n", ring_api::FORMAT_HEADER, ring_types::DataFormat::CURRENT)
 }
 

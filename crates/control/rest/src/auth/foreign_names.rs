@@ -59,10 +59,10 @@ mod tests {
         let argument = |name: &str| if name == "owner" { "other/hidden" } else { "own/web" }.to_owned();
         let mut checked = 0;
         for reason in RefusalReason::examples(&argument) {
-                let text = reason.to_string();
-                checked += usize::from(text.contains("hidden"));
-                let shown = hide(&text, |namespace| namespace.as_str() == "own");
-                assert!(!shown.contains("hidden"), "{shown}");
+            let text = reason.to_string();
+            checked += usize::from(text.contains("hidden"));
+            let shown = hide(&text, |namespace| namespace.as_str() == "own");
+            assert!(!shown.contains("hidden"), "{shown}");
         }
         assert!(checked > 0, "no reason has the argument `owner`");
     }

@@ -52,6 +52,6 @@ const fn label(reason: &RejectionReason) -> &'static str {
         RejectionReason::Volume { .. } | RejectionReason::Data { .. } | RejectionReason::Writer => "volume",
         RejectionReason::Disk => "disk",
         RejectionReason::Network => "network",
-        RejectionReason::AgentTooOld => "agent_too_old",
+        RejectionReason::OtherFormat => "agent_too_old",
     }
 }

@@ -200,3 +200,18 @@ fn a_silent_tunnel_is_no_problem_while_one_end_has_only_just_become_ready() {
     };
     assert_eq!([problems(old, NodeId(ID)), problems(old, new), problems(new, old)], [1, 0, 0]);
 }
+
+#[test]
+fn a_node_with_another_format_is_a_problem_with_the_upgrade_as_its_remedy() {
+    let mut state = cluster(1);
+    let node = NodeId(Uuid::from_u128(1));
+    let problems = |state: &State| crate::view::node_problems(state, state.node(node).unwrap(), true);
+    assert_eq!(problems(&state), []);
+    let info = NodeInfo { format: ring_types::DataFormat(6), ..state.node(node).unwrap().info.clone() };
+    run(&mut state, 2, Command::RegisterNode { node, boot: RequestId(ID), info });
+    let found = problems(&state);
+    assert_eq!((found[0].kind.as_str(), found[0].summary.as_str()), ("other_format", "has data format 6"));
+    let symptoms = crate::problems::of_state(&state, Timestamp(2), Default::default());
+    let symptom = symptoms.iter().find(|one| one.kind == ring_types::ProblemKind::NodeFormat).unwrap();
+    assert_eq!(symptom.next_step, "ring host upgrade");
+}

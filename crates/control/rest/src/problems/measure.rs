@@ -30,15 +30,21 @@ pub(super) async fn control_nodes(app: &App, state: &State) -> Vec<Symptom> {
     // A control node with another format accepts no entries, but it still reports its format.
     let answers = app.store.member_versions().await;
     let format_of = |id| answers.iter().find(|answer| answer.id == id).and_then(|answer| answer.supported);
-    silent.into_iter().map(|member| silent_control_node(member.name.as_str(), format_of(member.id))).collect()
+    silent.into_iter().map(|member| silent_control_node(&member.name, format_of(member.id))).collect()
 }
 
 /// `format` is the data format that the control node reports.
-fn silent_control_node(name: &str, format: Option<DataFormat>) -> Symptom {
+fn silent_control_node(name: &Name, format: Option<DataFormat>) -> Symptom {
     let subject = Subject::global(SubjectKind::ControlNode, name);
     if let Some(format) = format.filter(|format| *format != DataFormat::CURRENT) {
         let cause = format!("the cluster has format {}, so this control node counts as down", DataFormat::CURRENT);
-        return Symptom::new(ProblemKind::ControlNodeDown, subject, format!("has data format {format}"), cause, "ring host upgrade");
+        return Symptom::new(
+            ProblemKind::ControlNodeDown,
+            subject,
+            format!("has data format {format}"),
+            cause,
+            "ring host upgrade",
+        );
     }
     let cause = "the cluster rejects all changes when half of its control nodes are down";
     Symptom::new(ProblemKind::ControlNodeDown, subject, "does not answer the leader", cause, "ring cluster members")
@@ -180,4 +186,19 @@ pub(super) async fn send_heartbeats(app: &App, deliverer: &HttpDeliverer) -> Opt
         });
     }
     Some(join_all(calls).await.into_iter().flatten().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_control_node_with_another_format_has_the_upgrade_as_its_remedy() {
+        let symptom = |format| silent_control_node(&Name::new("c2").unwrap(), format);
+        let other = symptom(Some(DataFormat(6)));
+        assert_eq!((other.summary.as_str(), other.next_step.as_str()), ("has data format 6", "ring host upgrade"));
+        for format in [None, Some(DataFormat::CURRENT)] {
+            assert_eq!(symptom(format).summary, "does not answer the leader");
+        }
+    }
 }

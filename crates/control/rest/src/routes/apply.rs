@@ -12,7 +12,7 @@ use std::sync::Arc;
 use axum::extract::State as Shared;
 use futures::future::join_all;
 use ring_api::errors::ErrorCode;
-use ring_api::manifest::{ManifestError, DeploymentEntry, Manifest};
+use ring_api::manifest::{DeploymentEntry, Manifest, ManifestError};
 use ring_api::model::{Applied, ApplyAnswer, ApplyOutcome, ApplyReply, ApplyRequest, WarningKind, Warnings};
 use ring_api::query;
 use ring_ca::pki::SecretKey;
@@ -166,7 +166,9 @@ fn has_anonymous_volumes(state: &State, spec: &Specification) -> bool {
 
 fn parse_manifest(body: &[u8], caller: &Caller, state: &State) -> Result<Manifest> {
     let (manifest, mut violations) = Manifest::check_json(body).map_err(|error| match error {
-        ManifestError::Syntax { message } | ManifestError::Foreign { message } => ApiError::new(ErrorCode::ManifestSyntax, message),
+        ManifestError::Syntax { message } | ManifestError::Foreign { message } => {
+            ApiError::new(ErrorCode::ManifestSyntax, message)
+        }
         ManifestError::Invalid(violations) => ApiError::invalid(violations),
     })?;
     // These violations describe existing objects, so a caller without access to a namespace must not get them.

@@ -61,7 +61,7 @@ async fn get_cluster_status(Shared(app): Shared<App>, view: StateView) -> Result
         server_version: env!("CARGO_PKG_VERSION").to_owned(),
         level: DataFormat::CURRENT.0,
         level_of_release: DataFormat::CURRENT.0,
-        lagging: lagging,
+        lagging,
         authority,
         authority_rotation,
     }))

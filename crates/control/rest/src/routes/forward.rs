@@ -118,8 +118,5 @@ fn node_name(state: &State, instance: &Instance) -> Result<String> {
     if node.is_none_or(|node| !node.has_other_format()) {
         return Ok(name);
     }
-    Err(ApiError::new(
-        ErrorCode::ExecRefused,
-        format!("node '{name}' has another data format; run `ring host upgrade`"),
-    ))
+    Err(ApiError::new(ErrorCode::ExecRefused, format!("node '{name}' has another data format; run `ring host upgrade`")))
 }

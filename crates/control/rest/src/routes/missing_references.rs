@@ -32,7 +32,7 @@ pub(super) fn missing(entry: &DeploymentEntry, manifest: &Manifest, state: &Stat
     if spec.autoscale.is_some() && spec.wanted() != spec.replicas {
         let (replicas, first) = (spec.replicas, spec.wanted());
         let text = format!("replicas: {replicas} is outside the range of autoscale; the deployment starts with {first}");
-warnings.push(Warning::new(WarningKind::Resources, text));
+        warnings.push(Warning::new(WarningKind::Resources, text));
     }
     let found = |name: &str| Name::new(name).ok();
     for name in spec.secret_refs() {
@@ -42,7 +42,10 @@ warnings.push(Warning::new(WarningKind::Resources, text));
     }
     for route in &spec.routes {
         for name in route.secrets().filter(|name| found(name).and_then(|name| state.secret_named(namespace, &name)).is_none()) {
-            warnings.push(missing_secret(name, format!("route {}: secret '{name}' does not exist in namespace '{namespace}' yet", route.key())));
+            warnings.push(missing_secret(
+                name,
+                format!("route {}: secret '{name}' does not exist in namespace '{namespace}' yet", route.key()),
+            ));
         }
     }
     for mount in spec.volumes.iter().filter(|mount| mount.kind == VolumeKind::Config) {
@@ -52,7 +55,7 @@ warnings.push(Warning::new(WarningKind::Resources, text));
         if volume.is_none() && mount.driver == VolumeDriver::Nfs {
             let name = &mount.source;
             let text = format!("volume '{name}' with the driver nfs does not exist in namespace '{namespace}' yet");
-warnings.push(Warning::new(WarningKind::MissingObject, text));
+            warnings.push(Warning::new(WarningKind::MissingObject, text));
         }
     }
     warnings

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::State as Shared;
 use ring_api::errors::ErrorCode;
-use ring_api::manifest::{ManifestError, Manifest};
+use ring_api::manifest::{Manifest, ManifestError};
 use ring_api::model::{OneOffJob, RunFrom, WarningKind, Warnings};
 use ring_ca::registry_credentials;
 use ring_state::{ApplyDeployment, Command, Deployment, ReleaseMember, State};
@@ -62,7 +62,7 @@ async fn run_from_deployment(
     let done = app.commit_sealed(&request, &state, build).await?;
     let mut reply = OneOffJob::new(job, spec.name.to_string(), done.revision.0);
     reply.release = release_of(&state, source);
-reply.warnings = Warnings::of(WarningKind::Data, missing_data(source, &own, body.with_data));
+    reply.warnings = Warnings::of(WarningKind::Data, missing_data(source, &own, body.with_data));
     Ok(Json(reply))
 }
 
@@ -80,7 +80,9 @@ fn own_settings(source: &Deployment, job: DeploymentId, body: &RunFrom) -> Resul
         "entrypoint": entrypoint, "environment": environment, "working_dir": working_dir, "volumes": volumes, "timeout": timeout,
     });
     let parsed = Manifest::from_json(manifest.to_string().as_bytes()).map_err(|error| match error {
-        ManifestError::Syntax { message } | ManifestError::Foreign { message } => ApiError::new(ErrorCode::ManifestSyntax, message),
+        ManifestError::Syntax { message } | ManifestError::Foreign { message } => {
+            ApiError::new(ErrorCode::ManifestSyntax, message)
+        }
         ManifestError::Invalid(violations) => ApiError::invalid(violations),
     })?;
     parsed

@@ -105,8 +105,8 @@ pub(super) fn applied(before: &State, after: &State, outcomes: &[DeploymentOutco
         let deployment = after.deployment(outcome.id)?;
         let spec = &deployment.spec;
         let mut warnings: Warnings = data_warnings::discarded(before, deployment).into_iter().collect();
-warnings.add(WarningKind::Removal, removals::warnings(before, spec));
-warnings.add(WarningKind::Placement, stale_nodes::warning(before, spec, outcome.outcome));
+        warnings.add(WarningKind::Removal, removals::warnings(before, spec));
+        warnings.add(WarningKind::Placement, stale_nodes::warning(before, spec, outcome.outcome));
         Some(Applied {
             label: spec.name.to_string(),
             id: outcome.id,

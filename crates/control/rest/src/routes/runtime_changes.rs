@@ -17,7 +17,7 @@ pub(super) fn violations(manifest: &Manifest, state: &State) -> Vec<Violation> {
 
 /// A version that has never run may have failed for this very reason, so it says nothing about the place of the data.
 fn has_run(state: &State, version: &Deployment) -> bool {
-    let was_proven = version.spec.kind == Kind::Worker && version.verdict().is_some() && !version.untested;
+    let was_proven = version.spec.kind == Kind::Worker && !version.untested;
     was_proven || state.instances_of(version.id).any(|instance| instance.may_have_run())
 }
 

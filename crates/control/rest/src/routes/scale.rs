@@ -45,10 +45,7 @@ async fn scale_deployment(
     let scaled = find(&state, &caller, id)?;
     let mut object = view::deployment_with_manifest(&state, &scaled);
     object.warnings.extend(warnings);
-    Ok(Json(ObjectReply {
-        object,
-        revision: done.revision.0,
-    }))
+    Ok(Json(ObjectReply { object, revision: done.revision.0 }))
 }
 
 /// Applies the rules for manifests.

@@ -71,7 +71,9 @@ async fn start_deployment(
         if body.empty { warnings::find_data(&app, &state, &deployment, body.slot).await? } else { Default::default() };
     let command = Command::StartDeployment { id, empty: body.empty, slot: body.slot, missing, intact };
     let mut reply = commit_deployments(&app, &caller, &request, command).await?;
-    if body.empty && let Some(applied) = reply.0.deployments.first_mut() {
+    if body.empty
+        && let Some(applied) = reply.0.deployments.first_mut()
+    {
         applied.warnings.add(WarningKind::Data, warnings::emptied(&state, &app.store.local_state(), &deployment.spec));
     }
     Ok(reply)

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_api::errors::ErrorCode;
 use ring_api::model::TimelineEvent;
 use ring_api::problem::Problem;
 use ring_api::query::HistoryQuery;
@@ -15,7 +14,7 @@ use utoipa_axum::routes;
 use crate::App;
 use crate::auth::Caller;
 use crate::body::Json;
-use crate::error::{ApiError, Result};
+use crate::error::Result;
 use crate::state_view::{Query, StateView};
 use crate::view::problems as view;
 

@@ -6,7 +6,6 @@ use axum::extract::{ConnectInfo, State as Shared};
 use ring_api::errors::ErrorCode;
 use ring_api::model::{self, ChangePassword, ChangeUser, CreateUser, ObjectReply, RevisionReply};
 use ring_ca::ids;
-use ring_dispatcher::{PasswordError, confirm_password, password_change_id};
 use ring_state::{Command, Role, State, UserUpdate};
 use ring_store::Committed;
 use ring_types::UserId;
@@ -92,14 +91,8 @@ async fn update_user(
     };
     let role = body.role.map(view::role_of);
     let update = UserUpdate { id, username, password_hash, role, revoke_tokens: body.revoke_tokens, expected_version: None };
-    // A repeated request returns the first success, so an overtaken reset is committed again instead of refused.
-    let again = RequestContext::new(request.derive_id("again"), request.1.clone());
-    for request in [request, again] {
-        if let Some(done) = commit_update(&app, &request, &app.store.read().await?, &update).await? {
-            return user_reply(&app, id, &done).await;
-        }
-    }
-    Err(overtaken())
+    let done = app.commit(&request, Command::UpdateUser(update)).await?;
+    user_reply(&app, id, &done).await
 }
 
 /// Changes the password of the caller. All its login sessions end, including the current one.
@@ -128,9 +121,7 @@ async fn change_own_password(
     let expected_version = state.user(id).map(|user| user.version);
     let update =
         UserUpdate { id, username: None, password_hash, role: None, revoke_tokens: body.revoke_tokens, expected_version };
-    let shared_id = state.user(id).and_then(|user| password_change_id(&state, user));
-    let request = RequestContext::new(shared_id.unwrap_or(request.0), request.1);
-    let done = commit_update(&app, &request, &state, &update).await?.ok_or_else(overtaken)?;
+    let done = app.commit(&request, Command::UpdateUser(update)).await?;
     user_reply(&app, id, &done).await
 }
 
@@ -143,22 +134,6 @@ async fn may_change(app: &App, caller: &Caller, id: UserId, what: &str) -> Resul
     let state = app.store.read().await?;
     let target = state.user(id).map(|user| user.role);
     if target == Some(Role::Admin) { caller.require_administrator(what) } else { Ok(()) }
-}
-
-/// `before` is a state from this request. None if another request has overtaken the new password.
-async fn commit_update(app: &App, request: &RequestContext, before: &State, update: &UserUpdate) -> Result<Option<Committed>> {
-    let done = app.commit(request, Command::UpdateUser(update.clone())).await?;
-    match confirm_password(&app.store, before, update, &done).await {
-        Ok(()) => Ok(Some(done)),
-        Err(PasswordError::Overtaken) => Ok(None),
-        Err(PasswordError::Propose(error)) => Err(error.into()),
-        Err(PasswordError::Read(error)) => Err(error.into()),
-    }
-}
-
-fn overtaken() -> ApiError {
-    let error = ApiError::new(ErrorCode::ObjectConflict, PasswordError::Overtaken.to_string());
-    error.hint("log in with the current password, or let an administrator set a new one").after_commit()
 }
 
 async fn user_reply(app: &App, id: UserId, done: &Committed) -> Result<Json<ObjectReply<model::User>>> {

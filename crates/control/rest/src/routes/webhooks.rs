@@ -3,7 +3,7 @@
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State as Shared};
 use ring_api::errors::ErrorCode;
-use ring_api::model::{self, DeliveryState, ObjectReply, Redelivered, RevisionReply, CreateWebhook};
+use ring_api::model::{self, CreateWebhook, DeliveryState, ObjectReply, Redelivered, RevisionReply};
 use ring_api::query;
 use ring_ca::{ids, webhook_secrets};
 use ring_state::{Channel, Command, HookCommand, NewWebhook, State, Webhook};
@@ -42,7 +42,7 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 #[utoipa::path(get, path = "/webhooks", tag = "webhooks", responses((status = 200, body = Vec<model::Webhook>)))]
 async fn list_webhooks(view: StateView) -> Json<Vec<model::Webhook>> {
     let mut found: Vec<_> = view.state.webhooks().map(|webhook| view::webhook(&view.state, webhook)).collect();
-    found.sort_by_key(|webhook| (webhook.webhook.created_at, webhook.webhook.id));
+    found.sort_by_key(|webhook| (webhook.created_at, webhook.id));
     Json(found)
 }
 
@@ -76,7 +76,7 @@ async fn create_webhook(
     let done = app.commit_sealed(&request, &state, build).await?;
     let state = app.wait_applied(&done).await?;
     let mut object = view::webhook(&state, find_webhook(&state, id)?);
-    object.webhook.secret = generated;
+    object.secret = generated;
     Ok(Json(ObjectReply { object, revision: done.revision.0 }))
 }
 

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use ring_api::model;
 use ring_state::{Deployment, IndexProgress, Instance, Run, State};
-use ring_types::{Reason, DeploymentStatus, IndexStatus, Kind};
+use ring_types::{DeploymentStatus, IndexStatus, Kind, Reason};
 
-use super::deployment::{exit, node_name, text};
+use super::deployment::{exit, node_name};
 
 /// Maximum number of indexes whose instances are part of a deployment.
 pub(super) const MAX_EMBEDDED: usize = 100;

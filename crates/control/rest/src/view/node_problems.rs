@@ -28,7 +28,8 @@ pub(crate) fn node_problems(state: &State, node: &Node, with_causes: bool) -> Ve
 fn other_format(node: &Node) -> Option<NodeProblem> {
     node.has_other_format().then(|| {
         let summary = format!("has data format {}", node.info.format);
-        let message = format!("the cluster has format {}, so the node keeps its instances, but gets no changes", DataFormat::CURRENT);
+        let message =
+            format!("the cluster has format {}, so the node keeps its instances, but gets no changes", DataFormat::CURRENT);
         NodeProblem::new(NodeProblem::OTHER_FORMAT, summary, message, "ring host upgrade")
     })
 }

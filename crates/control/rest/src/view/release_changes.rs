@@ -63,7 +63,9 @@ pub(crate) fn config_change(from: Option<&Arc<Config>>, to: &Config, caller: &Ca
     if caller.has_permission(Verb::Read, Resource::Configs) {
         change.fields = changes(&from.map_or(Value::Null, |from| stored_contents(from)), &stored_contents(to));
     } else {
-        change.warnings.push(Warning::new(WarningKind::Hidden, "the contents are not shown; to read them, use a token with configs:read"));
+        change
+            .warnings
+            .push(Warning::new(WarningKind::Hidden, "the contents are not shown; to read them, use a token with configs:read"));
     }
     Some(change)
 }
@@ -94,7 +96,7 @@ pub(crate) fn left_members(state: &State, release: &Release) -> Vec<ReleaseChang
         let (mut change, paths) = (change(ReleaseObject::Deployment, &left.spec.name, effect), left.anonymous_volumes.join(", "));
         if release.prune && !paths.is_empty() {
             let text = format!("the prune deletes the data in the anonymous volume {paths} of '{}'", left.spec.name);
-change.warnings.push(Warning::new(WarningKind::AnonymousVolume, text));
+            change.warnings.push(Warning::new(WarningKind::AnonymousVolume, text));
         }
         change
     };

@@ -12,11 +12,10 @@ use super::sse::Follow;
 use super::{Client, ClientError};
 use crate::LOGS_INCOMPLETE;
 use crate::model::{
-    ApplyReply, AuditEntry, ClusterStatus, Config, CreateJoinToken, CreateNamespace, CreateToken, CreateUser,
-    CreateVolume, Deployment, DeploymentEvent, DeploymentMetrics, Health, HealthCheckResult, JoinToken,
-    KeyRotation, LogGaps, LogItem, LogLine, LoginReply, LoginRequest, Member, Move, Namespace, Node, NodePatch, NodeUsage,
-    ObjectReply, PlanReply, Prune, PruneReply, PutSecret, Rebalance, RebalanceRequest, RevisionReply, ScaleDeployment, Secret,
-    Token, TransferLeader, User, Volume,
+    ApplyReply, AuditEntry, ClusterStatus, Config, CreateJoinToken, CreateNamespace, CreateToken, CreateUser, CreateVolume,
+    Deployment, DeploymentEvent, DeploymentMetrics, Health, HealthCheckResult, JoinToken, KeyRotation, LogGaps, LogItem, LogLine,
+    LoginReply, LoginRequest, Member, Move, Namespace, Node, NodePatch, NodeUsage, ObjectReply, PlanReply, Prune, PruneReply,
+    PutSecret, Rebalance, RebalanceRequest, RevisionReply, ScaleDeployment, Secret, Token, TransferLeader, User, Volume,
 };
 use crate::query::{AuditQuery, DeploymentQuery, EventQuery, HealthCheckQuery, LogQuery};
 

@@ -62,6 +62,11 @@ impl ClientError {
         }
     }
 
+    /// True for an error reply with this code.
+    pub fn is(&self, code: ErrorCode) -> bool {
+        matches!(self, Self::Problem(problem) if problem.is(code))
+    }
+
     /// True if a later attempt can succeed.
     pub fn retryable(&self) -> bool {
         match self {

@@ -7,8 +7,8 @@ use super::endpoints::{encode_segment, with_namespace};
 use super::send::Request;
 use super::{Client, ClientError};
 use crate::model::{
-    Certificate, ConfigureIngress, CreateDnsZone, DnsZone, Ingress,
-    IngressSettings, ListedRoute, Node, ObjectReply, RevisionReply, SetIngressRole,
+    Certificate, ConfigureIngress, CreateDnsZone, DnsZone, Ingress, IngressSettings, ListedRoute, Node, ObjectReply,
+    RevisionReply, SetIngressRole,
 };
 
 impl Client {

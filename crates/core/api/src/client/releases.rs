@@ -10,8 +10,8 @@ use super::ordered::OrderedManifest;
 use super::send::Request;
 use super::{Client, ClientError};
 use crate::model::{
-    AbortRelease, ApplyReply, Canary, PlanReply, PromoteRelease, Release, ReleaseDetails, ReleaseDiff,
-    ReleaseReply, RollbackRelease, Traffic,
+    AbortRelease, ApplyReply, Canary, PlanReply, PromoteRelease, Release, ReleaseDetails, ReleaseDiff, ReleaseReply,
+    RollbackRelease, Traffic,
 };
 
 /// The options of an apply. All except `force`, `rerun` and `repeat` need a manifest with `release`.

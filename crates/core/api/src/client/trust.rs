@@ -24,6 +24,7 @@ pub trait TokenSource: Debug + Send + Sync {
 }
 
 impl Client {
+    /// Takes the tokens from a source that renews them.
     #[must_use]
     pub fn with_token_source(self, source: Arc<dyn TokenSource>) -> Self {
         Self { token: None, source: Some(source), ..self }

@@ -5,9 +5,7 @@ use ring_types::{DeliveryId, WebhookId};
 
 use super::send::Request;
 use super::{Client, ClientError};
-use crate::model::{
-    CreateWebhook, Delivery, DeliveryState, ObjectReply, Redelivered, RevisionReply, Webhook,
-};
+use crate::model::{CreateWebhook, Delivery, DeliveryState, ObjectReply, Redelivered, RevisionReply, Webhook};
 
 impl Client {
     /// Lists webhooks without their secrets.

@@ -27,7 +27,7 @@ mod variables;
 mod write;
 
 pub use defaults::{Defaults, set_defaults};
-pub use entries::{ConfigEntry, NamespaceEntry, DeploymentEntry, Manifest, SecretValueEntry};
+pub use entries::{ConfigEntry, DeploymentEntry, Manifest, NamespaceEntry, SecretValueEntry};
 pub use fields::SECTIONS;
 pub use files::{take_in_files, take_in_files_as_bytes};
 pub use local_mounts::convert_local_mounts;
@@ -35,4 +35,4 @@ pub use schema::{request_schemas, schema};
 pub use syntax::{Entry, MAX_DEPLOYMENTS, MAX_MISTAKES, ManifestError, Node, Value};
 pub use table::{Field, Section};
 pub use variables::{EnvFileError, ExpandError, Interpolated, TooLong, Unset, Variables, expand, interpolate, interpolate_text};
-pub use write::to_manifest;
+pub use write::{release_to_manifest, to_manifest};

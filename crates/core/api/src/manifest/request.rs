@@ -4,9 +4,9 @@ use std::borrow::Cow;
 
 use serde_json::Value as Json;
 
-use super::spellings::short_forms;
 use super::defaults::{Defaults, set_defaults, set_if_absent};
 use super::fields::{DEPLOYMENT, MANIFEST};
+use super::spellings::short_forms;
 use super::syntax::documents::is_deployment;
 use super::syntax::{Node, Value};
 use super::table::{FieldPath, Reader, Shape};

@@ -26,7 +26,7 @@ impl Manifest {
     pub fn to_json(&self) -> Json {
         let Self { release, namespaces, configs, secret_values, deployments } = self;
         let mut body = present([
-            ("release", release.as_ref().map(release_json).unwrap_or_default()),
+            ("release", release.as_ref().map(release_to_manifest).unwrap_or_default()),
             ("namespaces", namespaces.iter().map(|entry| (&entry.label, json!({ "name": entry.name }))).collect()),
             ("configs", configs.iter().map(|entry| (&entry.label, config_json(entry))).collect()),
             ("secret_values", secret_values.iter().map(secret_json).collect()),
@@ -48,7 +48,8 @@ impl DeploymentEntry {
     }
 }
 
-fn release_json(ReleasePolicy { name, on_failure, watch }: &ReleasePolicy) -> Json {
+/// The field `release` of a manifest.
+pub fn release_to_manifest(ReleasePolicy { name, on_failure, watch }: &ReleasePolicy) -> Json {
     present([("name", json!(name)), ("on_failure", json!(on_failure)), ("watch", watch.to_json())])
 }
 

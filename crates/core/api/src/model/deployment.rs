@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use ring_types::{
-    Autoscale, CheckSpec, Condition, DependencySpec, DeploymentId, DeploymentStatus, EnvValue, ImageConfig, Kind, MountSpec, NetworkMode,
-    OnNodeLoss, Placement, Port, Reason, Resources, RestartPolicy, RuntimeKind, Span, Timestamp,
+    Autoscale, CheckSpec, Condition, DependencySpec, DeploymentId, DeploymentStatus, EnvValue, ImageConfig, Kind, MountSpec,
+    NetworkMode, OnNodeLoss, Placement, Port, Reason, Resources, RestartPolicy, RuntimeKind, Span, Timestamp,
 };
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -236,7 +236,6 @@ pub struct PreviousVersion {
     #[serde(default)]
     pub image_digest: Option<String>,
 }
-
 
 impl Deployment {
     /// True if this is the current version of its name. It is not deleted, not a failed update, and not being replaced.

@@ -142,4 +142,3 @@ pub struct ListedRoute {
     #[serde(default)]
     pub instance_tls: bool,
 }
-

@@ -54,10 +54,7 @@ pub use cluster::{
     AuthorityPhase, AuthorityRotation, ClusterStatus, CreateJoinToken, Drain, DrainRequest, JoinRole, JoinToken, Member,
     MemberRole, Node, NodeCounts, NodeGpus, NodePatch, TransferLeader,
 };
-pub use deployment::{
-    Deployment, Network, PreviousVersion, RolloutPhase, ScaleDeployment,
-    StartDeployment,
-};
+pub use deployment::{Deployment, Network, PreviousVersion, RolloutPhase, ScaleDeployment, StartDeployment};
 pub use disk::{NodeDisk, PruneImages, PrunedImage, PrunedImages};
 pub use dns_zone::{CreateDnsZone, DnsZone};
 pub use exit::ExitStatus;
@@ -65,10 +62,7 @@ pub use health_check::{HealthCheckResult, HealthCheckStatus};
 pub use history::{FoundRequests, LoggedRequest, MissingNode, UsageHistory, UsagePoint, UsageSeries};
 pub use image::{BlobUpload, CommitImage, FindMissingBlobs, Image, ImageCommit, NodePlatform};
 pub use index::{IndexCounts, JobIndex};
-pub use ingress::{
-    ConfigureIngress, Ingress, IngressNode, IngressSettings,
-    ListedRoute, SetIngressRole,
-};
+pub use ingress::{ConfigureIngress, Ingress, IngressNode, IngressSettings, ListedRoute, SetIngressRole};
 pub use instance::{FailingCheck, Instance};
 pub use log_search::{DeletedLogs, LogSearchEnd, LogSearchEvent, LogSearchGap};
 pub use metrics::{DeploymentMetrics, InstanceMetrics, NodeUsage, NodeUsageSample, Usage};
@@ -88,8 +82,8 @@ pub use plan::{
 pub use problems::{OpenProblem, PriorRelease, PutSilence, Silence, Subject, TimelineEvent};
 pub use rebalance::{Move, MoveState, Rebalance, RebalanceRequest};
 pub use release::{
-    AbortRelease, AppliedRelease, AppliedSecret, PromoteRelease, Release, ReleaseChange,
-    ReleaseDetails, ReleaseDiff, ReleaseEffect, ReleaseMember, ReleaseObject, ReleaseReply, RollbackRelease,
+    AbortRelease, AppliedRelease, AppliedSecret, PromoteRelease, Release, ReleaseChange, ReleaseDetails, ReleaseDiff,
+    ReleaseEffect, ReleaseMember, ReleaseObject, ReleaseReply, RollbackRelease,
 };
 pub use schedule::{RunOrigin, Schedule, ScheduleRun, StartRun};
 pub use session::{CreateSession, Session, SessionPeer};
@@ -103,9 +97,7 @@ pub use trust::{
 pub use verdict::{Cause, Phase, Verdict};
 pub use volume::{CreateVolume, Volume};
 pub use warning::{Warning, WarningKind, Warnings};
-pub use webhook::{
-    CreateWebhook, Delivery, DeliveryState, HookObject, HookPayload, Redelivered, Webhook,
-};
+pub use webhook::{CreateWebhook, Delivery, DeliveryState, HookObject, HookPayload, Redelivered, Webhook};
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

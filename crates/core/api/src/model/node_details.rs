@@ -77,4 +77,3 @@ pub struct NodeData {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slot: Option<u32>,
 }
-

@@ -250,4 +250,3 @@ pub struct AppliedSecret {
     #[serde(flatten)]
     pub warnings: super::Warnings,
 }
-

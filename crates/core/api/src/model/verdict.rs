@@ -30,7 +30,8 @@ impl Verdict {
     /// with their cause.
     pub fn needs_new_command(&self) -> bool {
         use Cause::{Crashing, Deleted, Exited, NodeLost, Stopped, Unhealthy, UpdateFailed};
-        self.phase == Phase::Failed && matches!(self.cause, Some(Crashing | Deleted | Exited | NodeLost | Stopped | Unhealthy | UpdateFailed))
+        self.phase == Phase::Failed
+            && matches!(self.cause, Some(Crashing | Deleted | Exited | NodeLost | Stopped | Unhealthy | UpdateFailed))
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use ring_api::manifest::client_fields::{ClientFields, take_client_fields, take_env_files, take_variables};
 use ring_api::manifest::compose::{Loaded, Options, Project, load};
-use ring_api::manifest::{ManifestError, Node, Manifest, Variables, interpolate, take_in_files_as_bytes};
+use ring_api::manifest::{Manifest, ManifestError, Node, Variables, interpolate, take_in_files_as_bytes};
 use ring_types::Specification;
 
 pub(super) const HOME: &str = "/home/me";

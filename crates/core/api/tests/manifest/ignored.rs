@@ -39,7 +39,7 @@ fn a_process_has_no_image_settings_and_no_forwarded_ports() {
     ] {
         assert!(matches!(&warnings(written)[..], [only] if only.contains(&format!("{field} is ignored"))), "{written}");
     }
-    assert_eq!(warnings("ports: ['80:80'], config: {user: {id: 1}}"), [""; 0]);
+    assert_eq!(warnings("ports: ['80:80'], config: {user: {id: 1}}").texts(), [""; 0]);
 }
 
 #[test]

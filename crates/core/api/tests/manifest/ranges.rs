@@ -1,6 +1,6 @@
 //! Tests that the JSON schema has the types and the ranges that the parser enforces.
 
-use ring_api::manifest::{ManifestError, Node, Manifest, schema};
+use ring_api::manifest::{Manifest, ManifestError, Node, schema};
 use serde_json::Value;
 
 use crate::validator::Schema;
@@ -101,9 +101,7 @@ fn the_parser_accepts_exactly_the_range_of_each_number() {
 fn a_zero_in_a_health_check_is_reported_at_its_field() {
     for (field, zero) in [("interval", "0s"), ("timeout", "0s"), ("threshold", "0")] {
         let text = manifest(&format!("health_checks: [{{type: tcp, port: 1, {field}: {zero}}}]"));
-        let Err(ManifestError::Invalid(found)) = Manifest::from_tree(&Node::from_yaml(&text).unwrap()) else {
-            panic!("{text}")
-        };
+        let Err(ManifestError::Invalid(found)) = Manifest::from_tree(&Node::from_yaml(&text).unwrap()) else { panic!("{text}") };
         let found: Vec<_> = found.iter().map(|one| format!("{} {}", one.property_path, one.code)).collect();
         assert_eq!(found, [format!("deployments.w.health_checks[0].{field} deployment.health_checks.zero")]);
     }

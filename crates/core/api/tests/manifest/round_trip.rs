@@ -1,7 +1,7 @@
 //! Tests that a specification survives its conversion to a manifest. The specifications combine the examples of all fields.
 
 use proptest::prelude::*;
-use ring_api::manifest::{Node, Manifest, to_manifest};
+use ring_api::manifest::{Manifest, Node, to_manifest};
 use ring_api::model::{Deployment, DeploymentOptions};
 use ring_types::{EnvValue, Specification};
 use serde_json::{Value, json};
@@ -131,7 +131,8 @@ deployments:
 #[test]
 fn the_command_of_a_check_is_a_text_in_a_reply() {
     let health_checks = deployment("health_checks: [{type: command, command: [echo, a b]}]").spec.health_checks;
-    let reply = json!(Deployment { health_checks, ..serde_json::from_value(crate::documented_calls::deployment_json()).unwrap() });
+    let reply =
+        json!(Deployment { health_checks, ..serde_json::from_value(crate::documented_calls::deployment_json()).unwrap() });
     let check = &reply["health_checks"][0];
     assert_eq!((&check["type"], &check["command"]), (&json!("command"), &json!("echo 'a b'")));
     assert_eq!(check["program"], json!(["echo", "a b"]));

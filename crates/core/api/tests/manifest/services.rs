@@ -1,6 +1,6 @@
 //! Tests of the fields that give a deployment the behaviour of a Compose service.
 
-use ring_api::manifest::{ManifestError, Node, Manifest};
+use ring_api::manifest::{Manifest, ManifestError, Node};
 use ring_types::{HostPaths, Prerequisite, Probe, RestartOn, SecurityLevel, Span, UploadChanges, security_violations};
 
 use super::{Row, deployment};
@@ -82,11 +82,7 @@ fn a_mode_stays_octal_in_the_request() {
     for mode in ["0644", "644", "0o644", "'0644'"] {
         let text = format!("{{name: w, image: i, volumes: [{{type: secret, source: s, destination: /f, mode: {mode}}}]}}");
         let request = Node::from_yaml(&text).unwrap().to_json().to_string();
-        assert_eq!(
-            Manifest::from_json(request.as_bytes()).unwrap().deployments[0].spec.volumes[0].mode,
-            Some(0o644),
-            "{mode}"
-        );
+        assert_eq!(Manifest::from_json(request.as_bytes()).unwrap().deployments[0].spec.volumes[0].mode, Some(0o644), "{mode}");
     }
 }
 

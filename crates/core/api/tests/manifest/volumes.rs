@@ -1,6 +1,6 @@
 //! Tests of the rules for `per_replica` and `backup`.
 
-use ring_api::manifest::{ManifestError, Node, DeploymentEntry, Manifest};
+use ring_api::manifest::{DeploymentEntry, Manifest, ManifestError, Node};
 use ring_types::{BackupPolicy, Violation};
 
 pub(super) const PAUSE: &str = "volumes: [{type: volume, source: p, destination: /p, backup: {target: s3, schedule: '@daily', \
@@ -13,9 +13,7 @@ pub(super) fn policy(entry: &DeploymentEntry) -> &BackupPolicy {
 }
 
 fn only_violation(text: &str) -> Violation {
-    let Err(ManifestError::Invalid(mut found)) = Manifest::from_tree(&Node::from_yaml(text).unwrap()) else {
-        panic!("{text}")
-    };
+    let Err(ManifestError::Invalid(mut found)) = Manifest::from_tree(&Node::from_yaml(text).unwrap()) else { panic!("{text}") };
     assert_eq!(found.len(), 1, "{text}: {found:?}");
     found.remove(0)
 }

@@ -9,12 +9,7 @@ use ring_types::{DeploymentId, Kind, PullPolicy, RuntimeKind};
 use crate::text::first_names;
 
 /// One message for all these deployments. It omits those that still get an image: the `unstarted` ones, and jobs with `rerun`.
-pub(super) fn note(
-    manifest: &Manifest,
-    applied: &[Applied],
-    unstarted: &BTreeSet<DeploymentId>,
-    rerun: bool,
-) -> Option<String> {
+pub(super) fn note(manifest: &Manifest, applied: &[Applied], unstarted: &BTreeSet<DeploymentId>, rerun: bool) -> Option<String> {
     let keeps_image = |one: &&Applied| one.outcome == ApplyOutcome::Unchanged && !unstarted.contains(&one.id);
     let unchanged: BTreeSet<_> = applied.iter().filter(keeps_image).map(|one| one.label.as_str()).collect();
     let (mut jobs, mut workers) = (Vec::new(), Vec::new());

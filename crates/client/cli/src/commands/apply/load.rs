@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 
 use ring_api::manifest::client_fields::{convert_relative_mounts, take_client_fields, take_env_files, take_variables};
 use ring_api::manifest::{
-    Defaults, Interpolated, ManifestError, Node, Manifest, Variables, expand, interpolate, set_defaults,
-    take_in_files_as_bytes,
+    Defaults, Interpolated, Manifest, ManifestError, Node, Variables, expand, interpolate, set_defaults, take_in_files_as_bytes,
 };
 use ring_types::{Name, Rule, Violation};
 
@@ -106,7 +105,9 @@ pub(crate) fn in_file(file: &str, error: ManifestError) -> CliError {
     match error {
         ManifestError::Syntax { message } => CliError::Syntax { file: file.to_owned(), message },
         // The message names the next step.
-        ManifestError::Foreign { message } => CliError::Failed { message: format!("{file}: {message}"), details: Vec::new(), hint: None },
+        ManifestError::Foreign { message } => {
+            CliError::Failed { message: format!("{file}: {message}"), details: Vec::new(), hint: None }
+        }
         ManifestError::Invalid(violations) => CliError::Invalid { file: file.to_owned(), violations },
     }
 }
@@ -199,12 +200,7 @@ fn from_tree(mut tree: Node, source: Source<'_>, mut found: Interpolated) -> Res
         Ok(manifest) if found.violations.is_empty() => {
             let mut local = Resolver { folder, variables, needs }.resolve(fields, &manifest).map_err(ManifestError::Invalid)?;
             local.programs = programs.mounts(&manifest);
-            Ok(LoadedManifest {
-                manifest,
-                warnings: found.warnings,
-                local,
-                ..LoadedManifest::default()
-            })
+            Ok(LoadedManifest { manifest, warnings: found.warnings, local, ..LoadedManifest::default() })
         }
         // A missing variable can also make a name invalid. Each path appears once.
         Err(ManifestError::Invalid(more)) => {

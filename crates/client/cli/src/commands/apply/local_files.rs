@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use ring_api::manifest::client_fields::{LOCAL_FILES_SUFFIX, Listing};
-use ring_api::manifest::{Node, Manifest, Value};
+use ring_api::manifest::{Manifest, Node, Value};
 
 use super::loaded::FullName;
 

@@ -110,12 +110,12 @@ impl<'a> Merged<'a> {
         for entry in &manifest.configs {
             self.claim("config", format!("{}/{}", entry.namespace, entry.name), &file.name)?;
             let label = self.free_label("config", &entry.label, &file.name);
-self.manifest.configs.push(ConfigEntry { label, ..entry.clone() });
+            self.manifest.configs.push(ConfigEntry { label, ..entry.clone() });
         }
         for entry in &manifest.deployments {
             self.claim("deployment", format!("{}/{}", entry.spec.namespace, entry.spec.name), &file.name)?;
             let label = self.free_label("deployment", &entry.label, &file.name);
-self.manifest.deployments.push(DeploymentEntry { label, ..entry.clone() });
+            self.manifest.deployments.push(DeploymentEntry { label, ..entry.clone() });
         }
         Ok(())
     }

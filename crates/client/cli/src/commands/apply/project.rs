@@ -82,11 +82,7 @@ pub(crate) async fn check_namespace(context: &Context, client: &Client, project:
 
 /// Rejects a new, empty namespace if the data of the project is in the default one, where `ring convert` once put projects
 /// without a name.
-async fn check_earlier_namespace(
-    context: &Context,
-    client: &Client,
-    project: &ComposeProject,
-) -> Result<(), CliError> {
+async fn check_earlier_namespace(context: &Context, client: &Client, project: &ComposeProject) -> Result<(), CliError> {
     let (namespace, manifest) = (&project.loaded.namespace, project.loaded.manifest.to_json());
     let has_its_data = |one: &&Deployment| {
         let mut mounts = manifest["deployments"][&one.name]["volumes"].as_array().into_iter().flatten();

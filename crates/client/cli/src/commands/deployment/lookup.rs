@@ -65,7 +65,6 @@ impl DeploymentArg {
         }
         Ok(current)
     }
-
 }
 
 /// Finds the version that serves. An id selects its own version, also a failed one.

@@ -96,5 +96,4 @@ mod tests {
         assert!(warning("app:1").unwrap().ends_with("ring deployment rerun production/migrate"));
         assert_eq!((warning("app@sha256:ab"), warning("")), (None, None));
     }
-
 }

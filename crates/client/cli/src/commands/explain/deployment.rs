@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use ring_api::client::Client;
-use ring_api::model::{Deployment, ExitStatus, HealthCheckStatus, Instance, Cause, Phase};
+use ring_api::model::{Cause, Deployment, ExitStatus, HealthCheckStatus, Instance, Phase};
 use ring_api::query::{HealthCheckQuery, LogQuery};
-use ring_types::{DeploymentStatus, InstanceId, Kind, StopCause, Reason};
+use ring_types::{DeploymentStatus, InstanceId, Kind, Reason, StopCause};
 
 use super::indexes;
 use crate::commands::scheduled::start_hint;
@@ -197,7 +197,8 @@ fn further_cause(deployment: &Deployment, facts: &str) -> Option<String> {
     // The facts of a parallel job are counts, not its exit status.
     let exit = deployment.exit_status.as_ref().filter(|_| deployment.indexes.is_none());
     let Some(message) = deployment.message.as_deref() else {
-        let names_the_exit = |reason: &Reason| exit.is_some() && matches!(reason, Reason::ExitCode | Reason::Signal | Reason::OomKilled);
+        let names_the_exit =
+            |reason: &Reason| exit.is_some() && matches!(reason, Reason::ExitCode | Reason::Signal | Reason::OomKilled);
         let reason = deployment.reason.filter(|reason| !names_the_exit(reason));
         return reason.map(|reason| in_words(reason.as_str())).filter(|words| !facts.contains(words));
     };
@@ -220,7 +221,9 @@ fn hint(deployment: &Deployment) -> String {
     match deployment.status {
         _ if deployment.is_scheduled() => start_hint(deployment),
         _ if deployment.is_stopped() => format!("start it with: ring start {name}"),
-        _ if deployment.reason == Some(Reason::NoMatchingNode) => "compare its placement and runtime with: ring node list -o wide".to_owned(),
+        _ if deployment.reason == Some(Reason::NoMatchingNode) => {
+            "compare its placement and runtime with: ring node list -o wide".to_owned()
+        }
         _ if last_crash(deployment).is_some() => format!("show the complete output with: ring logs {version}"),
         DeploymentStatus::Failed if deployment.reason == Some(Reason::Cancelled) => {
             format!("run it again with: ring deployment rerun {name}")
@@ -242,7 +245,9 @@ fn hint(deployment: &Deployment) -> String {
                 deployment.id
             )
         }
-        DeploymentStatus::Pending if matches!(deployment.verdict.cause, Some(Cause::DependencyFailed | Cause::DependencyMissing)) => {
+        DeploymentStatus::Pending
+            if matches!(deployment.verdict.cause, Some(Cause::DependencyFailed | Cause::DependencyMissing)) =>
+        {
             "it starts automatically when its dependency is applied again and succeeds".to_owned()
         }
         DeploymentStatus::ImagePullBackOff if deployment.image.starts_with(ring_types::image::PREFIX) => {

@@ -210,7 +210,8 @@ impl ProgressLog {
     /// A line whenever the reason of a deployment changes. Among many deployments, only the first with a reason has one.
     fn reason_line(&mut self, deployment: &Deployment) -> Option<String> {
         let (reason, message) = (deployment.reason?, deployment.message.as_deref()?);
-        let serves = deployment.kind == Kind::Worker && deployment.status == DeploymentStatus::Running && reason != Reason::Unproven;
+        let serves =
+            deployment.kind == Kind::Worker && deployment.status == DeploymentStatus::Running && reason != Reason::Unproven;
         let is_known = if self.is_detailed {
             // A crashing version returns to this reason after each restart.
             self.reasons.get(&deployment.id).is_some_and(|known| *known == reason || reason == Reason::RollingOut)

@@ -54,18 +54,18 @@ pub(crate) struct Configure {
 pub(super) async fn run(client: &Client, args: Configure) -> Result<Reply, CliError> {
     let without_empty = |list: Vec<String>| list.iter().map(|one| one.trim().to_owned()).filter(|one| !one.is_empty()).collect();
     let body = ConfigureIngress {
-acme_directory: args.acme_directory,
-acme_email: args.acme_email,
-acme_ca: args.acme_ca.map(|path| if path.is_empty() { Ok(path) } else { read_file(Path::new(&path)) }).transpose()?,
-acme_eab_key_id: args.acme_eab_key_id,
-acme_eab_secret: args.acme_eab_secret,
-dns_check: args.dns_check,
-trusted_proxies: args.trusted_proxies.map(without_empty),
-proxy_protocol: args.proxy_protocol,
-trusted_headers: args.trusted_headers.map(without_empty),
-tcp_ports: args.tcp_ports,
-takeover_ports: args.takeover_ports,
-};
+        acme_directory: args.acme_directory,
+        acme_email: args.acme_email,
+        acme_ca: args.acme_ca.map(|path| if path.is_empty() { Ok(path) } else { read_file(Path::new(&path)) }).transpose()?,
+        acme_eab_key_id: args.acme_eab_key_id,
+        acme_eab_secret: args.acme_eab_secret,
+        dns_check: args.dns_check,
+        trusted_proxies: args.trusted_proxies.map(without_empty),
+        proxy_protocol: args.proxy_protocol,
+        trusted_headers: args.trusted_headers.map(without_empty),
+        tcp_ports: args.tcp_ports,
+        takeover_ports: args.takeover_ports,
+    };
     if body == ConfigureIngress::default() {
         return Err(CliError::Usage(
             "name a setting, such as --acme-email; for the current values: ring ingress status".to_owned(),

@@ -47,7 +47,9 @@ impl CanaryWatcher {
 /// Errors are not reported, because the requests for the deployments have the same ones.
 async fn read(client: Client, namespace: Option<String>, to: mpsc::Sender<Vec<Canary>>) {
     loop {
-        if let Ok(found) = client.canaries(namespace.as_deref()).await && to.send(found).await.is_err() {
+        if let Ok(found) = client.canaries(namespace.as_deref()).await
+            && to.send(found).await.is_err()
+        {
             return;
         }
         sleep(PAUSE).await;
@@ -83,9 +85,8 @@ impl Canaries {
 
     /// Records the deployments that wait for the promotion of a dependency.
     pub(crate) fn record_dependents(&mut self, found: &[Deployment]) {
-        let waits = |one: &&Deployment| {
-            one.verdict.cause == Some(Cause::Promotion) && one.conditions.contains(&Condition::Waiting)
-        };
+        let waits =
+            |one: &&Deployment| one.verdict.cause == Some(Cause::Promotion) && one.conditions.contains(&Condition::Waiting);
         self.dependents = found.iter().filter(waits).map(|one| one.id).collect();
     }
 

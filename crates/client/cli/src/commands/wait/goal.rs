@@ -3,7 +3,6 @@
 use ring_api::model::{Cause, Deployment, ExitStatus, Phase, Verdict};
 use ring_types::{Condition, DeploymentStatus, Kind, StopCause};
 
-
 /// The goal of a wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Until {
@@ -96,7 +95,8 @@ pub(crate) fn waits_for_problem(deployment: &Deployment, others: &[Deployment]) 
         other.namespace == deployment.namespace && deployment.depends_on.iter().any(|one| one.deployment == other.name)
     };
     // The planner reports a dependency that has failed for good, with better advice.
-    let is_unreported = |other: &Deployment| has_start_problem(other) && (other.is_stopped() || !other.verdict.needs_new_command());
+    let is_unreported =
+        |other: &Deployment| has_start_problem(other) && (other.is_stopped() || !other.verdict.needs_new_command());
     deployment.verdict.cause == Some(Cause::Dependency) && others.iter().filter(is_dependency).any(is_unreported)
 }
 

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ring_api::model::{Deployment, RolloutPhase, Phase};
+use ring_api::model::{Deployment, Phase, RolloutPhase};
 use ring_types::{Condition, DeploymentId, Kind, Span};
 use tokio::time::Instant;
 

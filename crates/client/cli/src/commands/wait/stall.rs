@@ -31,8 +31,7 @@ impl StallDetector {
 
     /// Compares the open deployments with their previous state.
     pub(crate) fn record(&mut self, found: &[Deployment], now: Instant) {
-        self.grace =
-            found.iter().filter(|one| one.kind == Kind::Worker).map(grace_of).max().unwrap_or_default();
+        self.grace = found.iter().filter(|one| one.kind == Kind::Worker).map(grace_of).max().unwrap_or_default();
         for deployment in found {
             let limit = self.ready.entry(deployment.id).or_default();
             let ready = deployment.ready_replicas.unwrap_or(deployment.replicas);
@@ -139,7 +138,9 @@ mod tests {
         };
         let mut now = Instant::now();
         let mut progress = StallDetector::start(now);
-        for (found, stalled) in [(with_cause(queued, Cause::Queued), false), (parallel(1), false), (parallel(2), false), (parallel(2), true)] {
+        for (found, stalled) in
+            [(with_cause(queued, Cause::Queued), false), (parallel(1), false), (parallel(2), false), (parallel(2), true)]
+        {
             now += STALL_TIMEOUT;
             progress.record(&[found], now);
             assert_eq!(progress.has_stalled(now), stalled);

@@ -13,12 +13,7 @@ use crate::error::Result;
 use crate::routes::secrets::check_value;
 
 /// Checks and encrypts the values.
-pub(super) fn seal(
-    key: &SecretKey,
-    state: &State,
-    request: &RequestContext,
-    manifest: &Manifest,
-) -> Result<Vec<ApplySecret>> {
+pub(super) fn seal(key: &SecretKey, state: &State, request: &RequestContext, manifest: &Manifest) -> Result<Vec<ApplySecret>> {
     let seal = |SecretValueEntry { namespace, name, value }: &SecretValueEntry| {
         check_value(state, (namespace, name), value)?;
         let id = SecretId(request.derive_id(&format!("secret/{namespace}/{name}")).0);
@@ -45,9 +40,12 @@ pub(super) fn results(before: &State, secrets: &[ApplySecret]) -> Vec<AppliedSec
         applied.name = one.name.to_string();
         applied.changed = one.equal_to.is_none();
         let rotated = before.secret_named(&one.namespace, &one.name).filter(|old| old.history.is_rotated && applied.changed);
-        applied.warnings.add(WarningKind::ReplacedSecret, rotated.map(|old| {
-            format!("this apply replaces the value that `ring secret create` has set at {}", old.updated_at.whole_seconds())
-        }));
+        applied.warnings.add(
+            WarningKind::ReplacedSecret,
+            rotated.map(|old| {
+                format!("this apply replaces the value that `ring secret create` has set at {}", old.updated_at.whole_seconds())
+            }),
+        );
         applied
     };
     secrets.iter().map(result).collect()

@@ -74,7 +74,9 @@ fn update(before: &State, after: &State, outcome: &DeploymentOutcome) -> Option<
     change.warnings.add(WarningKind::Removal, removals::warnings(before, &new.spec));
     change.warnings.add(WarningKind::Placement, stale_nodes::warning(before, &new.spec, outcome.outcome));
     if matches!(outcome.outcome, DeploymentChange::Restored(_)) {
-        change.warnings.push(Warning::new(WarningKind::Update, "the running update is cancelled, and the version before it stays"));
+        change
+            .warnings
+            .push(Warning::new(WarningKind::Update, "the running update is cancelled, and the version before it stays"));
         // The fields compare with the cancelled version, which hides a change of the one that stays.
         let (from, to) = (before.deployment(new.id).map_or(new.spec.replicas, |kept| kept.spec.replicas), new.spec.replicas);
         if from != to {
@@ -83,7 +85,7 @@ fn update(before: &State, after: &State, outcome: &DeploymentOutcome) -> Option<
         }
     } else if before.deployment(new.id).is_none() {
         change.warnings.extend(data_warnings::discarded(before, new));
-change.warnings.add(WarningKind::Image, unknown_digest(after, new.id));
+        change.warnings.add(WarningKind::Image, unknown_digest(after, new.id));
         change.warnings.add(WarningKind::AnonymousVolume, data_warnings::starts_empty(before, new));
     }
     Some(change)

@@ -6,7 +6,7 @@ use ring_api::errors::ErrorCode;
 use ring_api::model::Backup;
 use ring_planner::backups::Backups;
 use ring_state::{BackupTarget, Node, State};
-use ring_types::{NodeId, NodeStatus, StoredBackup};
+use ring_types::{NodeId, StoredBackup};
 
 use super::lookup::{VolumeName, cluster, node, unsuitable};
 use crate::App;
@@ -90,7 +90,7 @@ pub(super) async fn list<'a>(
     let failed =
         |cause: &str| unsuitable(format!("cannot read the backups of '{namespace}/{name}' in target '{}': {cause}", target.name));
     let own = state.volume_named(namespace, name).and_then(|volume| volume.node);
-    let can_read = |node: &Node| node.status == NodeStatus::Ready && !node.has_other_format();
+    let can_read = |node: &Node| node.is_in_service();
     // After the restore of a cluster, its former nodes still count as ready for a moment.
     let best = state.nodes().filter(|node| can_read(node)).max_by_key(|node| (own == Some(node.id), node.status_since));
     let reader = match requested {

@@ -11,10 +11,7 @@ use ring_api::model::{AdoptCopy, RestoreVolume, Transfer, WarningKind, Warnings}
 use ring_api::problem::Problem;
 use ring_planner::transfers::check_destination;
 use ring_state::{Command, HostCommand, State, TransferWork};
-use ring_types::{
-    BackupLocation, BackupMode, BackupPolicy, CopyMark, Kind, Name, NodeId, Rule, Span, StoredBackup, VolumeId,
-};
-use ring_volume_coordinator::keeps_marks;
+use ring_types::{BackupLocation, BackupMode, BackupPolicy, CopyMark, Kind, Name, NodeId, Rule, Span, StoredBackup, VolumeId};
 use tokio::time::timeout;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
@@ -202,7 +199,7 @@ pub(super) struct Copies {
 
 impl Copies {
     pub(super) async fn find(app: &App, state: &State, VolumeName(namespace, name): &VolumeName) -> Self {
-        let (cluster, nodes) = (&cluster(app), state.nodes().filter(|node| keeps_marks(state, node)).map(|node| node.id));
+        let (cluster, nodes) = (&cluster(app), state.nodes().filter(|node| node.is_in_service()).map(|node| node.id));
         let asked = stream::iter(nodes.collect::<Vec<_>>()).map(|node| async move { (node, cluster.marks_on(node).await) });
         let answers: Vec<_> =
             asked.buffer_unordered(MAX_CONCURRENT).take_until(tokio::time::sleep(SEARCH_TIMEOUT)).collect().await;

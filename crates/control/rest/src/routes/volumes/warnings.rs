@@ -83,11 +83,7 @@ async fn check_target(
 }
 
 /// The warnings about the volumes of `spec` that need only the state after an apply. `others` are the parts of the same manifest.
-pub(crate) fn after_apply<'a>(
-    after: &State,
-    spec: &Specification,
-    others: impl Iterator<Item = &'a Specification>,
-) -> Warnings {
+pub(crate) fn after_apply<'a>(after: &State, spec: &Specification, others: impl Iterator<Item = &'a Specification>) -> Warnings {
     let with_policy = local_mounts(spec).filter(|(mount, _)| mount.backup.is_some());
     let delayed = with_policy.filter_map(|(_, name)| {
         let until = after.volume_named(&spec.namespace, &name)?.retention.as_ref()?.pending_until?.whole_seconds();

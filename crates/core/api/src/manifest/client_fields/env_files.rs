@@ -6,8 +6,8 @@ use std::io;
 use ring_types::{Rule, Violation, without_error_number};
 
 use super::edit::{add, deployments, take};
-use crate::manifest::spellings::short_forms;
 use crate::manifest::fields::EnvFile;
+use crate::manifest::spellings::short_forms;
 use crate::manifest::syntax::{Node, Value, documents};
 use crate::manifest::table::{FieldPath, FromNode, Reader};
 use crate::manifest::variables::dotenv::EnvReader;

@@ -8,9 +8,9 @@ use ring_types::{Name, Rule};
 
 use super::environment::LABELS;
 use super::name::object_name;
-use crate::manifest::spellings::short_forms;
 use crate::manifest::defaults;
 use crate::manifest::entries::{ConfigEntry, NamespaceEntry};
+use crate::manifest::spellings::short_forms;
 use crate::manifest::syntax::{Entry, Node, Value};
 use crate::manifest::table::Shape::{Boolean, Content, Either};
 use crate::manifest::table::shape::{BASE64, JSON_OBJECT, NAME, PATH, map};

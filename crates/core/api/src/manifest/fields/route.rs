@@ -95,7 +95,19 @@ impl ToJson for RouteDefinition {
         let default = Self::default();
         // The patterns have no `..`, so that a new field of a route does not compile without its place here.
         let Self {
-            host, path, port, protocol, listen, tls, https_redirect, redirect, strip_path, proxy_protocol, timeout, rules, instance_tls,
+            host,
+            path,
+            port,
+            protocol,
+            listen,
+            tls,
+            https_redirect,
+            redirect,
+            strip_path,
+            proxy_protocol,
+            timeout,
+            rules,
+            instance_tls,
         } = self.clone();
         let RouteRules { allow, basic_auth, rate_limit, compress, response_headers, unavailable_page } = rules;
         let written = WrittenProtocol { base: protocol, with_tls: instance_tls.is_some() };

@@ -100,7 +100,7 @@ fn is_whole_number(node: &Node) -> bool {
 mod tests {
     use ring_types::{RestartPolicy, Span};
 
-    use crate::manifest::{ManifestError, Node, Manifest};
+    use crate::manifest::{Manifest, ManifestError, Node};
 
     fn read(fields: &str) -> Result<Manifest, ManifestError> {
         Manifest::from_tree(

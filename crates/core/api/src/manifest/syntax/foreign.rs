@@ -42,7 +42,7 @@ pub(crate) fn explain_tree(tree: &Node) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::manifest::{ManifestError, Manifest};
+    use crate::manifest::{Manifest, ManifestError};
 
     fn explained(text: &str) -> String {
         let read = Node::from_yaml(text).and_then(|tree| Manifest::from_tree(&tree));

@@ -136,10 +136,6 @@ impl Shape {
         self.find(&|shape| if let Self::Integer(least, most) = shape { Some((least, most)) } else { None })
     }
 
-    pub(crate) fn layout(self) -> Option<&'static Layout> {
-        self.find(&|shape| if let Self::Object(layout) = shape { Some(layout) } else { None })
-    }
-
     /// The shape of the items, if the value is a list.
     pub(crate) fn of_items(self) -> Self {
         let items = self.find(&|shape| if let Self::List(items, _) = shape { Some(Self::any_of(items)) } else { None });

@@ -68,7 +68,8 @@ impl Deployed {
 
     /// The deployed field `upload` of the same volume, or of the same destination for a mount without one.
     pub(super) fn upload(&self, deployment: &FullName, mount: &MountSpec) -> Option<&Upload> {
-        let is_same = |old: &&MountSpec| old.source == mount.source && (!mount.source.is_empty() || old.destination == mount.destination);
+        let is_same =
+            |old: &&MountSpec| old.source == mount.source && (!mount.source.is_empty() || old.destination == mount.destination);
         self.deployment(deployment)?.volumes.iter().filter(is_same).find_map(|old| old.upload.as_deref())
     }
 

@@ -26,7 +26,7 @@ use super::loaded::{LoadedManifest, LocalSources};
 use super::release;
 use crate::commands::image_progress::until_interrupt;
 use crate::error::CliError;
-use crate::output::{print_note};
+use crate::output::print_note;
 use crate::text::first_names;
 
 /// Other manifests need no further request, so they work with all tokens.

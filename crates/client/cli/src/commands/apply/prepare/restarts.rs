@@ -1,6 +1,6 @@
 //! Finds the unchanged services of a Compose project that get new instances.
 
-use ring_api::model::{Deployment, Cause};
+use ring_api::model::{Cause, Deployment};
 use ring_types::{DeploymentStatus, Kind, PullPolicy, Specification};
 
 use super::deployed::Deployed;

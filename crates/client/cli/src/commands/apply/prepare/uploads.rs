@@ -52,8 +52,8 @@ impl Uploads {
         }
         for (deployment, index, field) in fields {
             if let Some(mount) = loaded.mount_mut(&deployment, index) {
-mount.upload = field.map(Box::new);
-}
+                mount.upload = field.map(Box::new);
+            }
         }
         uploads.warnings.iter().for_each(|line| print_warning(line));
         uploads.notes.iter().for_each(|line| print_note(line));
@@ -61,7 +61,11 @@ mount.upload = field.map(Box::new);
     }
 
     /// Returns the field `upload`. `None` keeps the deployed field, or its absence.
-    async fn for_plain_mount(&mut self, upload: &LocalUpload, earlier: Option<&UploadField>) -> Result<Option<UploadField>, CliError> {
+    async fn for_plain_mount(
+        &mut self,
+        upload: &LocalUpload,
+        earlier: Option<&UploadField>,
+    ) -> Result<Option<UploadField>, CliError> {
         let (name, path) = (format!("{}-{}", upload.deployment.name, upload.mount.destination), &upload.written);
         let files = match self.read(upload).await {
             Err(Error::NoSuchPath(_)) if earlier.is_some() => {
