@@ -119,12 +119,10 @@ fn only_the_upgrade_guide_describes_older_releases() {
     let mut pages = Vec::new();
     collect_pages(&root().join("docs/guides"), &mut pages);
     collect_pages(&root().join("docs/reference"), &mut pages);
-    // The interfaces name the version that each of their parts needs.
-    let allowed = ["upgrade.md", "cli.md", "rest.md", "errors.md", "configuration.md", "manifest.md", "rust-api.md"];
-    for page in pages.iter().filter(|page| !allowed.iter().any(|name| page.ends_with(name))) {
+    for page in pages.iter().filter(|page| !page.ends_with("upgrade.md")) {
         let text = std::fs::read_to_string(page).unwrap().to_lowercase().replace('\n', " ");
         for phrase in ["cluster version", "older release", "earlier release"] {
-            assert!(!text.contains(phrase), "{}: move the note with '{phrase}' to reference/upgrade.md", page.display());
+            assert!(!text.contains(phrase), "{}: move the note with '{phrase}' to CHANGELOG.md", page.display());
         }
     }
 }

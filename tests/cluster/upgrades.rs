@@ -48,7 +48,7 @@ fn a_control_node_waits_for_a_majority_and_a_job_keeps_its_exit_status() {
 
 #[test]
 fn a_held_format_keeps_the_data_for_the_previous_program() {
-    let options = ring_testkit::cluster::Options::default().config("upgrade.hold = true\n");
+    let options = ring_testkit::cluster::Options::default().config("[server.upgrade]\nhold = true\n");
     let cluster = Cluster::loopback_with(1, 0, &options).unwrap();
     let control = cluster.control(0);
     control.stop().unwrap();

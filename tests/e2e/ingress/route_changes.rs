@@ -164,28 +164,3 @@ fn instances_with_tls_need_a_trusted_certificate(shop: &Shop) {
     shop.net.put_secret("root", &Authority::new(&folder).unwrap().root()).unwrap();
     wait_status(&shop.request(), 502).unwrap();
 }
-
-#[test]
-fn an_ingress_node_of_an_older_release_never_publishes_a_protected_route() {
-    let Some(previous) = releases::older() else { return };
-    let Some(shop) = Shop::start("old-ingress") else { return };
-    shop.put_logins("ana:first\n").unwrap();
-    let mut worker = shop.worker("web", json!({ "basic_auth": "users", "path": "/admin" }));
-    worker["routes"].as_array_mut().unwrap().push(json!({ "host": SHOP, "port": 8080, "certificate": "shop" }));
-    deploy(&shop.net, &worker);
-    let admin = shop.net.request("i1", &format!("{SHOP_URL}admin")).authority(&shop.authority.root());
-    wait_status(&admin, 401).unwrap();
-
-    shop.use_binary(&previous);
-    wait_entry(&shop.net, "/routes", SHOP, |route| route["problem"].as_str().is_some_and(|text| text.contains("too old")))
-        .unwrap();
-    wait_status(&shop.request(), 200).unwrap();
-    assert_eq!(admin.clone().send().unwrap().status, 503);
-    worker["environment"]["VERSION"] = "two".into();
-    let refusal = format!("{:#}", shop.net.cluster.apply_one(worker).unwrap_err());
-    assert!(refusal.contains("ingress node 'i1' is too old"), "{refusal}");
-
-    shop.use_binary(&cli::binary().unwrap());
-    wait_status(&admin, 401).unwrap();
-    wait_status(&admin.header("Authorization", LOGIN), 200).unwrap();
-}

@@ -39,7 +39,7 @@ impl Digest {
                 let mut last = Arc::clone(&last).lock_owned().await;
                 let state = current();
                 if !last.is_at(state.revision()) {
-                    let _ = spawn_blocking(move || last.advance(&state)).await;
+                    let _ = spawn_blocking(move || last.of(&state)).await;
                 }
             }
         };

@@ -93,10 +93,7 @@ fn typed_fields_keep_their_types() {
         assert!(spec.config.use_host_auth && !spec.health_checks[0].readiness);
     }
     let sent = Node::from_yaml(text).unwrap().to_json().to_string();
-    assert!(
-        sent.contains(r#""use_host_auth":true"#) && sent.contains(r#""replicas":2"#),
-        "earlier releases expect this form: {sent}"
-    );
+    assert!(sent.contains(r#""use_host_auth":true"#) && sent.contains(r#""replicas":2"#), "text has one form: {sent}");
 }
 
 #[test]

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use owo_colors::{OwoColorize, Style};
 use ring_api::model::{
-    AppliedRelease, ApplyOutcome, FieldChange, Manner, NOT_SHOWN, PlanReply, PlannedConfig, PlannedDeployment,
-    PlannedInstance, ReleaseChange, ReleaseEffect,
+    AppliedRelease, ApplyOutcome, FieldChange, Manner, NOT_SHOWN, PlanReply, PlannedConfig, PlannedDeployment, PlannedInstance,
+    ReleaseChange, ReleaseEffect,
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -94,7 +94,7 @@ impl DiffStyle {
     }
 }
 
-fn plan_lines(details: &style: DiffStyle) -> Vec<String> {
+fn plan_lines(plan: &PlanReply, style: DiffStyle) -> Vec<String> {
     let mut lines = Vec::new();
     for namespace in plan.namespaces.iter().filter(|namespace| namespace.outcome != ApplyOutcome::Unchanged) {
         lines.push(style.title(namespace.outcome, &format!("namespace {} {}", namespace.name, namespace.outcome)));

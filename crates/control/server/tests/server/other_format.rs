@@ -10,7 +10,7 @@ use crate::support::TestControlNode;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_agent_with_another_format_gets_no_assignments_and_keeps_its_reports() {
-    let control = TestControlNode::init("c1", false).await;
+    let control = TestControlNode::first().await;
     let agent = CompromisedAgent::join(&control).await;
     for format in [DataFormat::CURRENT.0 - 1, DataFormat::CURRENT.0 + 1] {
         let mut session = agent.session().await;

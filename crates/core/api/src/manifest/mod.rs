@@ -35,4 +35,4 @@ pub use schema::{request_schemas, schema};
 pub use syntax::{Entry, MAX_DEPLOYMENTS, MAX_MISTAKES, ManifestError, Node, Value};
 pub use table::{Field, Section};
 pub use variables::{EnvFileError, ExpandError, Interpolated, TooLong, Unset, Variables, expand, interpolate, interpolate_text};
-pub use write::to_manifest;
+pub use write::{release_to_manifest, to_manifest};

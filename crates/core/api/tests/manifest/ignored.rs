@@ -39,7 +39,7 @@ fn a_process_has_no_image_settings_and_no_forwarded_ports() {
     ] {
         assert!(matches!(&warnings(written)[..], [only] if only.contains(&format!("{field} is ignored"))), "{written}");
     }
-    assert_eq!(warnings("ports: ['80:80'], config: {user: {id: 1}}"), [""; 0]);
+    assert_eq!(warnings("ports: ['80:80'], config: {user: {id: 1}}").texts(), [""; 0]);
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn fields_with_an_effect_are_no_warning() {
         "config: {server: r.example, image_pull_secret: s, user: {privileged: true}}",
         "volumes: [{type: bind, source: /a, driver: local, destination: /b}]",
     ] {
-        assert_eq!(deployment(written).warnings, [""; 0], "{written}");
+        assert_eq!(deployment(written).warnings.texts(), [""; 0], "{written}");
     }
 }
 
@@ -68,7 +68,7 @@ fn interpolate_without_a_boolean_is_a_warning() {
     }
 }
 
-/// Leaders and servers of earlier releases reject `0/15`.
+/// A stored schedule has no open step, such as `0/15`.
 #[test]
 fn an_open_cron_step_is_sent_and_stored_as_a_range() {
     for (schedule, sent) in [("'0/15 * * * *'", "/schedule"), ("{cron: '0/15 * * * *'}", "/schedule/cron")] {

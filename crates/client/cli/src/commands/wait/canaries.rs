@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ring_api::client::Client;
-use ring_api::model::{Canary, CanaryPhase, Cause, Deployment, RolloutPhase, Verdict};
+use ring_api::model::{Canary, CanaryPhase, Cause, Deployment, RolloutPhase};
 use ring_types::{Condition, DeploymentId, Timestamp};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -47,7 +47,9 @@ impl CanaryWatcher {
 /// Errors are not reported, because the requests for the deployments have the same ones.
 async fn read(client: Client, namespace: Option<String>, to: mpsc::Sender<Vec<Canary>>) {
     loop {
-        if let Ok(found) = client.canaries(namespace.as_deref()).await && to.send(found).await.is_err() {
+        if let Ok(found) = client.canaries(namespace.as_deref()).await
+            && to.send(found).await.is_err()
+        {
             return;
         }
         sleep(PAUSE).await;
@@ -82,11 +84,10 @@ impl Canaries {
     }
 
     /// Records the deployments that wait for the promotion of a dependency.
-    pub(crate) fn record_dependents(&mut self, found: &[(Deployment, Verdict)]) {
-        let waits = |(one, verdict): &&(Deployment, Verdict)| {
-            verdict.cause == Some(Cause::Promotion) && one.conditions.contains(&Condition::Waiting)
-        };
-        self.dependents = found.iter().filter(waits).map(|(one, _)| one.id).collect();
+    pub(crate) fn record_dependents(&mut self, found: &[Deployment]) {
+        let waits =
+            |one: &&Deployment| one.verdict.cause == Some(Cause::Promotion) && one.conditions.contains(&Condition::Waiting);
+        self.dependents = found.iter().filter(waits).map(|one| one.id).collect();
     }
 
     /// Whether only a promotion can advance the open deployments.
