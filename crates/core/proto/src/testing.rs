@@ -88,6 +88,7 @@ sample! {
     Epoch: |s| Self(s.number());
     Generation: |s| Self(s.number());
     Revision: |s| Self(s.number());
+    ring_types::Reason: |s| *s.one_of(Self::ALL);
     EventFilter: |s| s.one_of(&EventFilter::known()).parse().unwrap();
     String: |s| (*s.one_of(&["", "a", "web", "ü\u{0}\n", "node", "registry.example/x:1"])).to_owned();
     Box<str>: |s| String::sample(s).into();

@@ -5,7 +5,7 @@ use ring_state::{
     ApiToken, Bootstrap, Command, EnrolMember, EnrolNode, Entry, IssuerKind, JoinRole, JoinToken, RefusalCode, Reply, State,
     TokenRotation, TokenUse, TrustCommand, TrustRule, TrustedIdentity, TrustedIssuer, UserUpdate,
 };
-use ring_types::{ClusterId, DataFormat, JoinTokenId, MemberId, NodeId, RequestId, Revision, Span, Timestamp, TokenId, UserId};
+use ring_types::{ClusterId, JoinTokenId, MemberId, NodeId, RequestId, Revision, Span, Timestamp, TokenId, UserId};
 use uuid::Uuid;
 
 const TOKEN: TokenId = TokenId(Uuid::from_u128(7));
@@ -85,8 +85,8 @@ fn the_last_use_only_goes_forward() {
     assert_eq!(world.last.unwrap().rows.len(), 2, "only the clock and the known token change");
 }
 
-/// A cluster of this version, with a login session and an API token of its first user.
-fn at_level(level: u32) -> (State, u64) {
+/// A cluster with a login session and an API token of its first user.
+fn with_tokens() -> (State, u64) {
     let bootstrap = Bootstrap {
         cluster: ClusterId(Uuid::from_u128(9)),
         ca_certificate: "ca".into(),
@@ -97,7 +97,6 @@ fn at_level(level: u32) -> (State, u64) {
         api_address: "127.0.0.1:3030".into(),
         admin: ADMIN,
         admin_password_hash: "hash".into(),
-        level: DataFormat(level),
     };
     let (mut state, mut index) = (State::default(), 0);
     let tokens = [token(TOKEN, "ci", 1), token(SESSION, "", 2)].map(Command::CreateToken);
@@ -114,23 +113,17 @@ fn run(state: &mut State, index: &mut u64, command: Command) -> Reply {
 }
 
 #[test]
-fn from_version_4_a_new_password_revokes_only_sessions_by_default() {
+fn a_new_password_revokes_only_sessions_by_default() {
     let update =
         UserUpdate { id: ADMIN, username: None, password_hash: None, role: None, revoke_tokens: false, expected_version: None };
     let password = UserUpdate { password_hash: Some("new".into()), ..update.clone() };
     let all = UserUpdate { revoke_tokens: true, ..password.clone() };
     let renamed = UserUpdate { username: Some(name("root")), ..update };
-    for (level, update, token_stays, session_stays) in [
-        (4, &password, true, false),
-        (4, &all, false, false),
-        (4, &renamed, true, true),
-        (3, &password, false, false),
-        (3, &renamed, true, true),
-    ] {
-        let (mut state, mut index) = at_level(level);
+    for (update, token_stays, session_stays) in [(&password, true, false), (&all, false, false), (&renamed, true, true)] {
+        let (mut state, mut index) = with_tokens();
         assert_eq!(run(&mut state, &mut index, Command::UpdateUser(update.clone())), Reply::Done);
         let stay = (state.token(TOKEN).is_some(), state.token(SESSION).is_some());
-        assert_eq!(stay, (token_stays, session_stays), "level {level}: {update:?}");
+        assert_eq!(stay, (token_stays, session_stays), "{update:?}");
     }
 }
 
@@ -141,9 +134,8 @@ fn a_change_with_a_replaced_password_is_rejected() {
         let update = UserUpdate { id: ADMIN, username: None, password_hash, role: None, revoke_tokens: false, expected_version };
         Command::UpdateUser(update)
     };
-    let (mut state, mut index) = at_level(6);
+    let (mut state, mut index) = with_tokens();
     let (first, second) = (change(&state, "first"), change(&state, "second"));
-    assert!(at_level(5).0.check_version(&first).is_some(), "older control nodes would ignore the condition");
     assert_eq!(run(&mut state, &mut index, first), Reply::Done);
     assert!(matches!(run(&mut state, &mut index, second), Reply::Refused(_)));
     assert_eq!(state.user(ADMIN).unwrap().password_hash, "first");
@@ -181,19 +173,17 @@ fn control_node() -> Command {
 
 #[test]
 fn hosts_with_the_same_host_name_get_names_of_their_own() {
-    for (level, expected) in [(4, ["app", "app-2", "app-2", "app-3", "app-4"]), (3, ["app", "app", "app-2", "app-2", "app-3"])] {
-        let (mut state, mut index) = at_level(level);
-        run(&mut state, &mut index, join_token(JoinRole::Agent));
-        let mut names = vec![run(&mut state, &mut index, agent(1, None))];
-        run(&mut state, &mut index, join_token(JoinRole::Control));
-        names.push(run(&mut state, &mut index, control_node()));
-        names.push(run(&mut state, &mut index, agent(2, Some(MemberId(2)))));
-        names.push(run(&mut state, &mut index, control_node()));
-        run(&mut state, &mut index, join_token(JoinRole::Agent));
-        names.push(run(&mut state, &mut index, agent(3, None)));
-        let names: Vec<_> = names.iter().map(assigned_name).collect();
-        assert_eq!(names, expected, "level {level}");
-    }
+    let (mut state, mut index) = with_tokens();
+    run(&mut state, &mut index, join_token(JoinRole::Agent));
+    let mut names = vec![run(&mut state, &mut index, agent(1, None))];
+    run(&mut state, &mut index, join_token(JoinRole::Control));
+    names.push(run(&mut state, &mut index, control_node()));
+    names.push(run(&mut state, &mut index, agent(2, Some(MemberId(2)))));
+    names.push(run(&mut state, &mut index, control_node()));
+    run(&mut state, &mut index, join_token(JoinRole::Agent));
+    names.push(run(&mut state, &mut index, agent(3, None)));
+    let names: Vec<_> = names.iter().map(assigned_name).collect();
+    assert_eq!(names, ["app", "app-2", "app-2", "app-3", "app-4"]);
 }
 
 fn assigned_name(reply: &Reply) -> String {

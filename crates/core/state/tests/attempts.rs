@@ -4,7 +4,7 @@ use crate::common::{World, deployment_id, instance_id, job, name, worker};
 use ring_state::{Action, ApplyDeployment, AttemptOutcome, Command, EventKind, RefusalCode, Reply, State, dependency_cycle};
 use ring_types::{
     Autoscale, Condition, DependencySpec, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeId, OnNodeLoss,
-    Prerequisite, Specification, StopCause,
+    Prerequisite, Reason, Specification, StopCause,
 };
 
 fn attempt(world: &mut World, instance: u128, deployment: DeploymentId, attempt: u32, node: NodeId) -> u32 {
@@ -70,7 +70,7 @@ fn a_late_plan_neither_times_out_nor_revives_a_completed_job() {
         verdict: None,
         deployment: id,
         status,
-        reason: String::new(),
+        reason: None,
         message: String::new(),
         conditions: Vec::new(),
         exit: None,
@@ -92,7 +92,7 @@ fn a_late_plan_does_not_retry_a_finished_job() {
     let (id, _) = world.apply(1, Specification { retries: 3, ..job("j") });
     attempt(&mut world, 1, id, 1, node);
     end(&mut world, 1, node, ExitOutcome::Code(1));
-    let (reason, message, conditions) = (String::new(), String::new(), Vec::new());
+    let (reason, message, conditions) = (None, String::new(), Vec::new());
     let failed = Action::SetStatus {
         deployment: id,
         status: DeploymentStatus::Failed,
@@ -166,18 +166,18 @@ fn applying_a_dependency_again_resets_blocked_dependents() {
         verdict: None,
         deployment,
         status: DeploymentStatus::Pending,
-        reason: "dependency_failed".to_owned(),
+        reason: Some(Reason::DependencyFailed),
         message: "in vain".to_owned(),
         conditions: vec![Condition::Waiting],
         exit: None,
     };
     assert_eq!(world.plan(vec![vain(a), vain(b)]), 0);
     world.apply(3, job("other"));
-    assert_eq!(world.state.deployment(a).unwrap().reason, "dependency_failed");
+    assert_eq!(world.state.deployment(a).unwrap().reason, Some(Reason::DependencyFailed));
     world.apply(4, job("c"));
     for id in [a, b] {
         let now = world.state.deployment(id).unwrap();
-        assert_eq!((now.status, now.reason.as_str(), now.message.as_str()), (DeploymentStatus::Pending, "", ""));
+        assert_eq!((now.status, Reason::word(now.reason), now.message.as_str()), (DeploymentStatus::Pending, "", ""));
     }
 }
 

@@ -7,9 +7,7 @@ use ring_state::{
     AgentRun, Command, HostCommand, HostFingerprint, JoinRole, JoinToken, NodeChange, RefusalCode, Registration, ReplaceNode,
     Reply,
 };
-use ring_types::{
-    DataFormat, Epoch, ExitOutcome, Goal, InstanceState, NodeId, NodeStatus, RequestId, Span, StartFailure, UnknownExit,
-};
+use ring_types::{Epoch, ExitOutcome, Goal, InstanceState, NodeId, NodeStatus, RequestId, Span, StartFailure, UnknownExit};
 use uuid::Uuid;
 
 const HOST: HostFingerprint = HostFingerprint { machine: 1, boot: 1, directory: 1 };
@@ -110,25 +108,23 @@ fn an_old_ledger_can_report_an_exit_status_but_not_that_a_job_never_started() {
 #[test]
 fn an_old_ledger_can_neither_start_a_claimed_worker_again_nor_report_that_it_never_started() {
     let not_started = ExitOutcome::NotStarted { cause: StartFailure::NodeGone, message: String::new() };
-    for (version, is_trusted) in [(5, true), (6, false)] {
-        let restored = || {
-            let mut world = World::at_version(DataFormat(version));
-            let node = world.node(1);
-            register(&mut world, 1, KEY, Some(HOST), Previous::Missing);
-            let (id, _) = world.apply(10, worker("db", 1));
-            world.create(20, id, node);
-            assert!(world.claim(node, 1, 20));
-            assert_eq!(register(&mut world, 2, KEY, Some(HOST), Previous::Missing), Reply::Epoch(Epoch(2)));
-            (world, node)
-        };
-        let (mut world, node) = restored();
-        assert_eq!(world.claim(node, 2, 20), is_trusted, "version {version}");
+    let restored = || {
+        let mut world = World::new();
+        let node = world.node(1);
+        register(&mut world, 1, KEY, Some(HOST), Previous::Missing);
+        let (id, _) = world.apply(10, worker("db", 1));
+        world.create(20, id, node);
+        assert!(world.claim(node, 1, 20));
+        assert_eq!(register(&mut world, 2, KEY, Some(HOST), Previous::Missing), Reply::Epoch(Epoch(2)));
+        (world, node)
+    };
+    let (mut world, node) = restored();
+    assert!(!world.claim(node, 2, 20));
 
-        let (mut world, node) = restored();
-        world.report(node, 20, InstanceState::Exited, Some(not_started.clone()));
-        let expected = if is_trusted { not_started.clone() } else { ExitOutcome::Unknown(UnknownExit::LedgerLost) };
-        assert_eq!(world.instance(20).exit.as_ref().unwrap().outcome, expected, "version {version}");
-    }
+    let (mut world, node) = restored();
+    world.report(node, 20, InstanceState::Exited, Some(not_started));
+    let expected = ExitOutcome::Unknown(UnknownExit::LedgerLost);
+    assert_eq!(world.instance(20).exit.as_ref().unwrap().outcome, expected);
 }
 
 #[test]

@@ -3,14 +3,11 @@
 use crate::common;
 use crate::common::{World, instance_id};
 use ring_state::{Action, Command, InstanceReport, ReplaceDeployment, Reply};
-use ring_types::{DataFormat, Epoch, InstanceState, NodeId, Specification};
+use ring_types::{Epoch, InstanceState, NodeId, Specification};
 
 /// Two claimed instances of one deployment on two nodes.
-fn world(level: DataFormat) -> (World, [NodeId; 2]) {
+fn world() -> (World, [NodeId; 2]) {
     let mut world = World::new();
-    if level < ring_state::SUPPORTED_VERSION {
-        world = below(world, level);
-    }
     let nodes = [world.node(1), world.node(2)];
     let (deployment, _) = world.apply(1, common::worker("w", 2));
     for (slot, node) in (0..).zip(nodes) {
@@ -20,14 +17,6 @@ fn world(level: DataFormat) -> (World, [NodeId; 2]) {
         assert!(world.claim(node, 1, u128::from(slot) + 1));
     }
     (world, nodes)
-}
-
-/// The same cluster at an older version.
-fn below(mut world: World, level: DataFormat) -> World {
-    let rows = world.state.rows().filter(|row| !matches!(row, ring_state::Row::Level(_)));
-    let row = ring_state::Row::Level(ring_state::FormatRow { level });
-    world.state = ring_state::State::from_rows(world.state.revision(), rows.chain([row])).unwrap();
-    world
 }
 
 fn reports(world: &mut World, node: NodeId, instance: u128, state: InstanceState, digest: &str) {
@@ -41,7 +30,7 @@ fn recorded(world: &World) -> Option<&str> {
 
 #[test]
 fn the_first_digest_that_a_waiting_instance_reports_stays() {
-    let (mut world, [one, two]) = world(ring_state::SUPPORTED_VERSION);
+    let (mut world, [one, two]) = world();
     reports(&mut world, one, 1, InstanceState::Preparing, "sha256:a");
     reports(&mut world, two, 2, InstanceState::Preparing, "sha256:b");
     reports(&mut world, two, 2, InstanceState::Running, "sha256:b");
@@ -52,25 +41,14 @@ fn the_first_digest_that_a_waiting_instance_reports_stays() {
 
 #[test]
 fn the_id_of_a_locally_built_image_is_not_shared() {
-    let (mut world, [one, _]) = world(ring_state::SUPPORTED_VERSION);
+    let (mut world, [one, _]) = world();
     reports(&mut world, one, 1, InstanceState::Running, "sha256:id");
     assert_eq!(recorded(&world), None);
 }
 
-#[test]
-fn below_version_4_the_latest_digest_is_recorded_but_not_enforced() {
-    let (mut world, [one, two]) = world(DataFormat(3));
-    reports(&mut world, one, 1, InstanceState::Running, "sha256:a");
-    reports(&mut world, two, 2, InstanceState::Running, "sha256:b");
-    assert_eq!(recorded(&world), Some("sha256:b"));
-    assert_eq!(world.state.pinned_image_digest(common::deployment_id(1)), None);
-    world.run(Command::RaiseLevel { level: DataFormat(4) });
-    assert_eq!(world.state.pinned_image_digest(common::deployment_id(1)), Some("sha256:b"));
-}
-
 /// A worker with the id 1, whose tag was resolved to `sha256:a`.
-fn resolved(level: DataFormat) -> (World, NodeId) {
-    let mut world = World::at_version(level);
+fn resolved() -> (World, NodeId) {
+    let mut world = World::new();
     let node = world.node(1);
     world.apply(1, common::worker("w", 1));
     resolve(&mut world, node, 1, "sha256:a");
@@ -97,18 +75,16 @@ fn replace(world: &mut World, n: u128, command: fn(ReplaceDeployment) -> Command
 
 #[test]
 fn a_rollback_runs_the_digest_that_ran_before() {
-    for (level, expected) in [(ring_state::SUPPORTED_VERSION, [Some("sha256:a"), Some("sha256:b")]), (DataFormat(4), [None; 2])] {
-        let (mut world, node) = resolved(level);
-        world.apply(2, Specification { command: vec!["new".to_owned()], ..common::worker("w", 1) });
-        resolve(&mut world, node, 2, "sha256:b");
-        assert_eq!(replace(&mut world, 2, Command::RollbackDeployment).as_deref(), expected[0]);
-        assert_eq!(replace(&mut world, 3, Command::RollbackDeployment).as_deref(), expected[1]);
-    }
+    let (mut world, node) = resolved();
+    world.apply(2, Specification { command: vec!["new".to_owned()], ..common::worker("w", 1) });
+    resolve(&mut world, node, 2, "sha256:b");
+    assert_eq!(replace(&mut world, 2, Command::RollbackDeployment).as_deref(), Some("sha256:a"));
+    assert_eq!(replace(&mut world, 3, Command::RollbackDeployment).as_deref(), Some("sha256:b"));
 }
 
 #[test]
 fn only_a_restart_that_changes_the_digest_is_a_version() {
-    let (mut world, node) = resolved(ring_state::SUPPORTED_VERSION);
+    let (mut world, node) = resolved();
     assert_eq!(replace(&mut world, 1, Command::RestartDeployment), None, "a restart resolves the tag again");
     resolve(&mut world, node, 2, "sha256:a");
     assert_eq!(world.state.deployment(common::deployment_id(2)).unwrap().previous, None);
@@ -120,7 +96,7 @@ fn only_a_restart_that_changes_the_digest_is_a_version() {
 
 #[test]
 fn a_rollback_undoes_restarts_that_have_not_resolved_their_tag() {
-    let (mut world, _) = resolved(ring_state::SUPPORTED_VERSION);
+    let (mut world, _) = resolved();
     replace(&mut world, 1, Command::RestartDeployment);
     replace(&mut world, 2, Command::RestartDeployment);
     assert_eq!(replace(&mut world, 3, Command::RollbackDeployment).as_deref(), Some("sha256:a"));

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use crate::common::{World, deployment_id, instance_id, name, node_id, worker};
 use proptest::prelude::*;
 use ring_state::{
-    AcmeAccount, Action, ApplyDeployment, Certificate, CertificateFailure, Command, EventKind, IngressCommand, IngressSnapshot,
-    IssuedCertificate, NewDataKey, Rekey, RekeyedValue, ReplaceDeployment, Reply, RolloutPhase, SUPPORTED_VERSION, State, limits,
+    AcmeAccount, Action, ApplyDeployment, Certificate, CertificateFailure, Command, EnrolNode, EventKind, IngressCommand,
+    IngressSnapshot, IssuedCertificate, NewDataKey, Rekey, RekeyedValue, ReplaceDeployment, Reply, RolloutPhase, State, limits,
 };
 use ring_types::ingress::{IngressSettings, IngressView, RouteDefinition, RouteProtocol, RouteTls};
 use ring_types::network::{NodeNetwork, NodeTunnel};
@@ -37,7 +37,7 @@ fn cluster() -> World {
         let tunnel = Some(NodeTunnel { public_key: [n; 32], port: 3032, endpoints: Vec::new(), mtu: 1420 });
         let network = NodeNetwork { tunnel, runtimes: vec![RuntimeKind::Process], ..NodeNetwork::default() };
         let known = world.state.node(node).unwrap().clone();
-        let info = NodeInfo { level: SUPPORTED_VERSION, network: (n < 3).then(|| Box::new(network)), ..known.info.clone() };
+        let info = NodeInfo { network: (n < 3).then(|| Box::new(network)), ..known.info.clone() };
         world.run(Command::RegisterNode { node, boot: known.boot, info });
     }
     assert_eq!(role(&mut world, 1, true), Reply::Done);
@@ -99,7 +99,7 @@ fn start(world: &mut World, n: u128, node: u128) {
 }
 
 fn end_rollout(world: &mut World, n: u128, phase: RolloutPhase) -> u32 {
-    world.plan(vec![Action::EndRollout { deployment: deployment_id(n), phase, reason: String::new(), message: String::new() }])
+    world.plan(vec![Action::EndRollout { deployment: deployment_id(n), phase, reason: None, message: String::new() }])
 }
 
 fn view(state: &State, node: u128) -> IngressView {
@@ -128,12 +128,13 @@ fn assert_problem(world: &World, deployment: &str, text: &str) {
 }
 
 #[test]
-fn roles_and_manifest_routes_need_the_current_version() {
+fn a_node_gets_the_role_only_after_its_registration() {
     let mut world = cluster();
-    world.node(4);
-    assert_rejected(role(&mut world, 4, true), "node 'n4': ingress: the agent is too old");
-    assert_eq!(manifest(1, vec![web("a", "web", vec![route("/")])]).required_version().0, 4);
-    assert_eq!(manifest(1, vec![labelled("a", "web", "/")]).required_version().0, 1);
+    let enrol = EnrolNode { token: None, node: node_id(4), name: name("n4"), member: None, labels: Default::default() };
+    world.run(Command::EnrolNode(enrol));
+    assert_rejected(role(&mut world, 4, true), "node 'n4': ingress: the agent has not registered");
+    world.register(node_id(4), 1);
+    assert_eq!(role(&mut world, 4, true), Reply::Done);
 }
 
 #[test]
@@ -265,17 +266,6 @@ fn an_added_host_or_path_inherits_no_age() {
 }
 
 #[test]
-fn older_clusters_store_no_ages() {
-    let mut world = cluster();
-    let rows: Vec<_> = world.state.rows().filter(|row| !matches!(row, ring_state::Row::Level(_))).collect();
-    world.state = State::from_rows(world.state.revision(), rows).unwrap();
-    for n in [1, 2] {
-        world.apply(n, changed(labelled("a", "web", "/"), n));
-    }
-    assert!(world.state.deployment(deployment_id(2)).unwrap().routed_since.is_empty());
-}
-
-#[test]
 fn the_number_of_routes_is_limited() {
     let mut world = cluster();
     world.apply(1, web("a", "tcp", (1..=limits::TCP_ROUTES).map(tcp).collect()));
@@ -350,7 +340,6 @@ fn key_rotation_and_snapshots_cover_the_account_and_certificates() {
     world.run(Command::RotateDataKey(NewDataKey { id: key, sealed: vec![9] }));
     let values = world.state.values_with_old_keys().map(|value| RekeyedValue { value, sealed: vec![2] }).collect();
     let rekey = Command::Reseal(Rekey { key, values });
-    assert_eq!(rekey.required_version().0, 4);
     assert_eq!(world.run(rekey.clone()), Reply::Planned { skipped: 0 });
     assert_eq!(world.run(rekey), Reply::Planned { skipped: 2 });
     assert_eq!(world.run(Command::SettleDataKey { key }), Reply::Planned { skipped: 0 });

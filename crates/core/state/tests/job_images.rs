@@ -3,9 +3,7 @@
 use std::sync::Arc;
 
 use ring_state::{ApplyDeployment, Command, EventKind, EventLevel, InstanceReport, ReplaceDeployment};
-use ring_types::{
-    DataFormat, DependencySpec, Epoch, ExitOutcome, InstanceState, NodeId, Prerequisite, PullPolicy, Specification,
-};
+use ring_types::{DependencySpec, Epoch, ExitOutcome, InstanceState, NodeId, Prerequisite, PullPolicy, Specification};
 
 use crate::common::{self, World, deployment_id, instance_id, node_id};
 
@@ -26,8 +24,8 @@ fn web() -> Specification {
 }
 
 /// Two nodes, and one apply of deployments with the ids from 1.
-fn applied(level: DataFormat, specs: Vec<Specification>) -> World {
-    let mut world = World::at_version(level);
+fn applied(specs: Vec<Specification>) -> World {
+    let mut world = World::new();
     (1..=2).for_each(|number| _ = world.node(number));
     let requests = (1..).zip(specs).map(|(id, spec)| ApplyDeployment::new(deployment_id(id), Arc::new(spec)));
     world.run(Command::apply_deployments(requests.collect()));
@@ -66,7 +64,7 @@ fn replace(world: &mut World, id: u128, successor: u128, command: fn(ReplaceDepl
 #[test]
 fn a_tag_that_moves_during_the_job_does_not_reach_its_dependent() {
     for image in ["app", "app:latest", "docker.io/library/app"] {
-        let mut world = applied(ring_state::SUPPORTED_VERSION, vec![migration(), Specification { image: image.into(), ..web() }]);
+        let mut world = applied(vec![migration(), Specification { image: image.into(), ..web() }]);
         run_job(&mut world, JOB, "sha256:a", 0);
         assert_eq!(start(&mut world, WEB, node_id(2), "sha256:b", false), "sha256:a", "{image}");
         assert_eq!((warnings(&world, WEB), events(&world, WEB)), (vec![], vec![EventLevel::Info]));
@@ -76,7 +74,7 @@ fn a_tag_that_moves_during_the_job_does_not_reach_its_dependent() {
 #[test]
 fn the_build_passes_a_dependency_with_another_image() {
     let between = Specification { image: "tool".into(), ..with_tag(common::job("check"), &["migrate"]) };
-    let mut world = applied(ring_state::SUPPORTED_VERSION, vec![migration(), with_tag(web(), &["check"]), between]);
+    let mut world = applied(vec![migration(), with_tag(web(), &["check"]), between]);
     run_job(&mut world, JOB, "sha256:a", 0);
     assert_eq!(start(&mut world, 3, node_id(1), "sha256:tool", false), "sha256:tool");
     assert_eq!(start(&mut world, WEB, node_id(2), "sha256:b", false), "sha256:a");
@@ -85,7 +83,7 @@ fn the_build_passes_a_dependency_with_another_image() {
 
 #[test]
 fn a_job_that_is_repeated_after_a_failure_gives_its_new_build() {
-    let mut world = applied(ring_state::SUPPORTED_VERSION, vec![migration(), web()]);
+    let mut world = applied(vec![migration(), web()]);
     run_job(&mut world, JOB, "sha256:a", 1);
     world.apply(3, Specification { command: vec!["corrected".to_owned()], ..migration() });
     run_job(&mut world, 3, "sha256:b", 0);
@@ -96,7 +94,7 @@ fn a_job_that_is_repeated_after_a_failure_gives_its_new_build() {
 fn the_newest_of_several_jobs_gives_its_build_and_the_others_a_warning() {
     let seed = with_tag(common::job("seed"), &[]);
     for order in [["migrate", "seed"], ["seed", "migrate"]] {
-        let mut world = applied(ring_state::SUPPORTED_VERSION, vec![migration(), with_tag(web(), &order), seed.clone()]);
+        let mut world = applied(vec![migration(), with_tag(web(), &order), seed.clone()]);
         run_job(&mut world, JOB, "sha256:a", 0);
         run_job(&mut world, 3, "sha256:a", 1);
         world.apply(4, Specification { command: vec!["corrected".to_owned()], ..seed.clone() });
@@ -108,7 +106,10 @@ fn the_newest_of_several_jobs_gives_its_build_and_the_others_a_warning() {
 
 #[test]
 fn a_failed_run_with_the_same_build_does_not_hide_the_warning() {
-    let mut world = applied(DataFormat(5), vec![migration(), web()]);
+    // With another pull policy, the worker resolves the tag itself.
+    let mut cached = web();
+    cached.config.image_pull_policy = PullPolicy::IfNotPresent;
+    let mut world = applied(vec![migration(), cached]);
     run_job(&mut world, JOB, "sha256:a", 1);
     world.apply(3, Specification { command: vec!["corrected".to_owned()], ..migration() });
     run_job(&mut world, 3, "sha256:b", 0);
@@ -118,7 +119,7 @@ fn a_failed_run_with_the_same_build_does_not_hide_the_warning() {
 
 #[test]
 fn a_version_that_is_newer_than_the_job_resolves_the_tag_and_is_warned() {
-    let mut world = applied(ring_state::SUPPORTED_VERSION, vec![migration()]);
+    let mut world = applied(vec![migration()]);
     run_job(&mut world, JOB, "sha256:a", 0);
     world.apply(WEB, web());
     assert_eq!(start(&mut world, WEB, node_id(1), "sha256:b", false), "sha256:b");
@@ -128,21 +129,19 @@ fn a_version_that_is_newer_than_the_job_resolves_the_tag_and_is_warned() {
 }
 
 #[test]
-fn an_older_cluster_and_another_pull_policy_give_a_warning() {
+fn another_pull_policy_gives_a_warning() {
     let mut cached = migration();
     cached.config.image_pull_policy = PullPolicy::IfNotPresent;
-    for (level, job, recorded) in [(DataFormat(5), migration(), 0), (ring_state::SUPPORTED_VERSION, cached, 1)] {
-        let mut world = applied(level, vec![job, web()]);
-        run_job(&mut world, JOB, "sha256:a", 0);
-        assert_eq!(start(&mut world, WEB, node_id(1), "sha256:b", false), "sha256:b");
-        assert_eq!((warnings(&world, WEB).len(), events(&world, WEB).len()), (1, recorded));
-    }
+    let mut world = applied(vec![cached, web()]);
+    run_job(&mut world, JOB, "sha256:a", 0);
+    assert_eq!(start(&mut world, WEB, node_id(1), "sha256:b", false), "sha256:b");
+    assert_eq!((warnings(&world, WEB).len(), events(&world, WEB).len()), (1, 1));
 }
 
 #[test]
 fn an_image_without_a_registry_is_required_only_on_the_node_of_the_job() {
     for (node, digest, warned) in [(1, "sha256:a", 0), (2, "sha256:b", 1)] {
-        let mut world = applied(ring_state::SUPPORTED_VERSION, vec![migration(), web()]);
+        let mut world = applied(vec![migration(), web()]);
         start(&mut world, JOB, node_id(1), "sha256:a", true);
         assert_eq!(start(&mut world, WEB, node_id(node), "sha256:b", true), digest);
         assert_eq!(warnings(&world, WEB).len(), warned);
@@ -151,7 +150,7 @@ fn an_image_without_a_registry_is_required_only_on_the_node_of_the_job() {
 
 #[test]
 fn a_later_run_of_the_job_and_a_rollback_give_no_warning() {
-    let mut world = applied(ring_state::SUPPORTED_VERSION, vec![migration(), web()]);
+    let mut world = applied(vec![migration(), web()]);
     run_job(&mut world, JOB, "sha256:a", 0);
     start(&mut world, WEB, node_id(1), "sha256:a", false);
     world.apply(3, Specification { command: vec!["next".to_owned()], ..migration() });
@@ -166,7 +165,7 @@ fn a_later_run_of_the_job_and_a_rollback_give_no_warning() {
 
 #[test]
 fn a_warning_stays_until_the_job_has_run_the_build_of_the_worker() {
-    let mut world = applied(ring_state::SUPPORTED_VERSION, vec![migration()]);
+    let mut world = applied(vec![migration()]);
     run_job(&mut world, JOB, "sha256:a", 0);
     world.apply(WEB, web());
     start(&mut world, WEB, node_id(1), "sha256:b", false);
@@ -192,7 +191,7 @@ fn the_next_step_fits_the_reason_for_the_other_build() {
             spec.config.image_pull_policy = policy;
             spec
         };
-        let mut world = applied(ring_state::SUPPORTED_VERSION, vec![with_image(migration(), "a")]);
+        let mut world = applied(vec![with_image(migration(), "a")]);
         run_job(&mut world, JOB, &digest("a"), 0);
         world.apply(WEB, with_image(web(), "b"));
         start(&mut world, WEB, node_id(2), &digest("b"), is_local);

@@ -14,7 +14,6 @@ mod indexes;
 mod ingress;
 mod job_images;
 mod keys;
-mod levels;
 mod network;
 mod plain;
 mod refusals;

@@ -4,11 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::common::{World, deployment_id, instance_id, name, node_id, worker};
 use proptest::prelude::*;
-use ring_state::{Action, Command, FormatRow, NetworkSnapshot, Reply, Row, SUPPORTED_VERSION, State};
+use ring_state::{Action, Command, NetworkSnapshot, Reply, State};
 use ring_types::network::{AddressPlan, NetworkView, NodeNetwork, NodeTunnel, subnet_of};
-use ring_types::{
-    DataFormat, ExitOutcome, Goal, InstanceState, NetworkMode, NodeInfo, RuntimeKind, Span, Specification, StopCause,
-};
+use ring_types::{ExitOutcome, Goal, InstanceState, NetworkMode, NodeInfo, RuntimeKind, Span, Specification, StopCause};
 
 fn join(world: &mut World, n: u128, key: u8, host_network: &str) {
     let node = world.node(n);
@@ -68,19 +66,6 @@ fn only_nodes_without_a_conflict_become_peers() {
     assert_eq!(blocks(&world), ["10.24.0.0/21", "10.24.8.0/21"]);
     world.run(Command::RemoveNode { node: node_id(4) });
     assert_eq!(blocks(&world), ["10.24.0.0/21"]);
-}
-
-#[test]
-fn an_older_cluster_selects_the_earlier_range_and_keeps_it() {
-    let mut world = World::new();
-    let version_4 = |row| if let Row::Level(_) = row { Row::Level(FormatRow { level: DataFormat(4) }) } else { row };
-    world.state = State::from_rows(world.state.revision(), world.state.rows().map(version_4)).unwrap();
-    join(&mut world, 1, 1, "192.168.0.0/24");
-    world.run(Command::RaiseLevel { level: SUPPORTED_VERSION });
-    world.run(Command::ConfigureNetwork { enabled: true, plan: None });
-    join(&mut world, 2, 2, "192.168.0.0/24");
-    assert_eq!(world.state.cluster_version(), SUPPORTED_VERSION);
-    assert_eq!(view(&world.state, 2).local.unwrap().block.to_string(), "10.160.8.0/21");
 }
 
 #[test]

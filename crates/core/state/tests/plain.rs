@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ring_state::{Command, Config, PlainCommand, PlainId, RefusalCode, Reply};
-use ring_types::{ConfigId, DataFormat, MountSpec, Permission, Revision, Timestamp, VolumeDriver, VolumeKind};
+use ring_types::{ConfigId, MountSpec, Permission, Revision, Timestamp, VolumeDriver, VolumeKind};
 use uuid::Uuid;
 
 use crate::common::{World, job, name};
@@ -76,12 +76,4 @@ fn only_force_deletes_an_object_in_use() {
     assert_eq!(world.run(delete(1, true)), Reply::Done);
     assert!(world.state.config_named(&name("ns"), &name("a")).is_none());
     assert_refused(world.run(delete(1, true)), RefusalCode::NotFound, "not found");
-}
-
-#[test]
-fn an_older_cluster_accepts_neither_entry() {
-    let world = World::at_version(DataFormat(4));
-    for command in [put(1, "a", "", true), delete(1, false)] {
-        assert!(world.state.check_version(&command).is_some(), "{command:?}");
-    }
 }

@@ -5,7 +5,7 @@ use ring_state::{
     RefusalReason, Reply,
 };
 use ring_types::network::AddressPlan;
-use ring_types::{DataFormat, Feature, MemberId, RequestId, Revision, SecretId, UserId};
+use ring_types::{MemberId, RequestId, Revision, SecretId, UserId};
 use uuid::Uuid;
 
 use crate::common::{World, deployment_id, job, join_token, name};
@@ -21,9 +21,9 @@ fn outdated_step() -> Command {
     Command::StepCa(CaStep { rotation: Revision(9), phase: CaPhase::Trust, force: false })
 }
 
-/// Sends commands that the cluster rejects, and returns each refusal with its text in the release with version 4.
-fn rejections(version: DataFormat) -> Vec<(Refusal, String)> {
-    let mut world = World::at_version(version);
+#[test]
+fn a_rejected_command_has_a_reason_with_its_code() {
+    let mut world = World::new();
     let (id, _) = world.apply(1, job("batch"));
     let secret = SecretId(Uuid::from_u128(2));
     let put = Command::PutSecret {
@@ -38,66 +38,36 @@ fn rejections(version: DataFormat) -> Vec<(Refusal, String)> {
     world.run(Command::CreateJoinToken(JoinToken { role: JoinRole::Agent, ..join_token() }));
     let enrol = EnrolMember { token: join_token().id, name: name("c2"), address: String::new(), api_address: String::new() };
     let plan = AddressPlan { range: "10.0.0.0/12".parse().unwrap(), node_prefix: 30 };
-    let unknown = deployment_id(9);
-    [
-        (outdated_step(), "the rotation of the authority has gone on meanwhile; see `ring cluster status`"),
-        (put, "secret 'ns/key' exists already"),
-        (Command::DeleteNamespace { name: name("ns") }, "namespace 'ns' still has 1 deployment, 1 secret; delete those first"),
-        (Command::DeleteDeployments { ids: vec![unknown] }, &format!("deployment '{unknown}' not found")),
-        (Command::RemoveMember { id: MemberId(8) }, "control node 8 not found"),
-        (
-            Command::DeleteUser { id: UserId(Uuid::from_u128(1)) },
-            "'admin' is the last admin and cannot be deleted; make another admin first",
-        ),
-        (
-            Command::EnrolMember(enrol),
-            "the join token admits agents only, not control nodes; make one with `ring cluster token create`",
-        ),
-        (
-            Command::ScaleDeployment { id, replicas: 2 },
-            "deployment 'ns/batch' is a job, which has no replicas: set completions and parallelism in its manifest",
-        ),
-        (
-            Command::ConfigureNetwork { enabled: true, plan: Some(plan) },
-            "cluster network: node_prefix: 30 does not fit the range 10.0.0.0/12; use 16 to 24",
-        ),
-    ]
-    .into_iter()
-    .map(|(command, released)| (refusal(world.run(command)), released.to_owned()))
-    .collect()
-}
-
-#[test]
-fn an_older_cluster_stores_the_texts_of_its_release() {
-    for (refusal, released) in rejections(DataFormat(4)) {
-        assert_eq!(refusal.explanation, Explanation::Text(released));
+    let cases = [
+        (outdated_step(), RefusalCode::Conflict),
+        (put, RefusalCode::Conflict),
+        (Command::DeleteNamespace { name: name("ns") }, RefusalCode::Conflict),
+        (Command::DeleteDeployments { ids: vec![deployment_id(9)] }, RefusalCode::NotFound),
+        (Command::RemoveMember { id: MemberId(8) }, RefusalCode::NotFound),
+        (Command::DeleteUser { id: UserId(Uuid::from_u128(1)) }, RefusalCode::Conflict),
+        (Command::EnrolMember(enrol), RefusalCode::Forbidden),
+        (Command::ScaleDeployment { id, replicas: 2 }, RefusalCode::Invalid),
+        (Command::ConfigureNetwork { enabled: true, plan: Some(plan) }, RefusalCode::Invalid),
+    ];
+    for (command, code) in cases {
+        let refused = refusal(world.run(command));
+        assert!(matches!(refused.explanation, Explanation::Reason(_)), "{refused:?}");
+        assert_eq!(refused.code, code, "{refused}");
     }
 }
 
 #[test]
-fn a_current_cluster_stores_reasons_with_the_same_codes() {
-    for ((new, _), (old, _)) in rejections(Feature::RefusalReasons.version()).into_iter().zip(rejections(DataFormat(4))) {
-        assert!(matches!(new.explanation, Explanation::Reason(_)), "{new:?}");
-        assert_eq!(new.code, old.code, "{new}");
-    }
-}
-
-#[test]
-fn the_reply_and_the_audit_log_keep_their_form_after_an_upgrade() {
-    let mut world = World::at_version(DataFormat(4));
+fn the_stored_reply_and_the_audit_log_have_the_reason() {
+    let mut world = World::new();
     let note = AuditContext::for_system("authority.step", "test", "c1");
     let audited = Command::Audited(Box::new(AuditedCommand { note, command: Box::new(outdated_step()) }));
-    let before = refusal(world.run_as(REQUEST, audited.clone()));
-    world.run(Command::RaiseLevel { level: Feature::RefusalReasons.version() });
-    assert_eq!(refusal(world.run_as(REQUEST, audited.clone())), before, "a repeated request receives its first reply");
-
-    let after = refusal(world.run(audited));
+    let first = refusal(world.run_as(REQUEST, audited.clone()));
     let reason = Explanation::Reason(Box::new(RefusalReason::CaRotationAdvanced {}));
-    assert_eq!(after, Refusal { code: RefusalCode::Conflict, explanation: reason });
-    assert!(before.to_string().starts_with("the rotation of the authority"), "{before}");
-    assert!(after.to_string().starts_with("the rotation of the certificate authority has already left this phase"), "{after}");
+    assert_eq!(first, Refusal { code: RefusalCode::Conflict, explanation: reason });
+    assert!(first.to_string().starts_with("the rotation of the certificate authority has already left this phase"), "{first}");
+    assert_eq!(refusal(world.run_as(REQUEST, audited)), first, "a repeated request receives its first reply");
     let lines: Vec<_> = world.state.audit().map(|line| line.record.refused.clone().unwrap().explanation).collect();
-    assert_eq!(lines, [before.explanation, after.explanation]);
+    assert_eq!(lines, [first.explanation]);
 }
 
 #[test]

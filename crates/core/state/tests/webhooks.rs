@@ -9,7 +9,8 @@ use ring_state::{
     RefusalCode, Reply, RolloutPhase, Row, State, limits,
 };
 use ring_types::{
-    DeploymentStatus, EventFilter, ExitOutcome, FailingCheck, Health, InstanceState, KeyId, MemberId, Timestamp, WebhookId,
+    DeploymentStatus, EventFilter, ExitOutcome, FailingCheck, Health, InstanceState, KeyId, MemberId, Reason, Timestamp,
+    WebhookId,
 };
 use uuid::Uuid;
 
@@ -74,7 +75,7 @@ fn status(world: &mut World, n: u128, status: DeploymentStatus) {
         verdict: None,
         deployment: deployment_id(n),
         status,
-        reason: "why".into(),
+        reason: Some(Reason::ExitCode),
         message: "because".into(),
         conditions: Vec::new(),
         exit: None,
@@ -105,7 +106,7 @@ fn every_status_change_emits_an_event() {
     let deliveries = deliveries(&world.state, 1);
     assert!(deliveries.windows(2).all(|pair| pair[0].number < pair[1].number));
     let event = &deliveries[4].event;
-    assert_eq!((event.reason.as_str(), event.message.as_str()), ("why", "because"));
+    assert_eq!((event.reason.as_str(), event.message.as_str()), ("exit_code", "because"));
 }
 
 #[test]
@@ -174,7 +175,7 @@ fn a_rolling_update_emits_events_from_start_to_end() {
     status(&mut world, 1, DeploymentStatus::Running);
     world.apply(2, checked(1, "b"));
     world.apply(3, checked(1, "c"));
-    let (reason, message) = ("rollout_deadline".to_owned(), "not ready in time".to_owned());
+    let (reason, message) = (Some(Reason::RolloutDeadline), "not ready in time".to_owned());
     let fail = Action::EndRollout { deployment: deployment_id(3), phase: RolloutPhase::Failed, reason, message };
     assert_eq!(world.plan(vec![fail]), 0);
     world.apply(4, checked(1, "d"));

@@ -7,9 +7,7 @@ use crate::common::{World, deployment_id, instance_id, name, node_id, worker};
 use ring_state::{
     Action, ApplyDeployment, Command, CreateVolume, DeploymentChange, RefusalCode, RegistryPassword, Reply, RowKey, State, Volume,
 };
-use ring_types::{
-    DeploymentId, InstanceState, KeyId, NodeId, NodeInfo, Permission, Specification, VolumeDriver, VolumeId, VolumeKind,
-};
+use ring_types::{DeploymentId, InstanceState, KeyId, NodeId, Permission, Specification, VolumeDriver, VolumeId, VolumeKind};
 use uuid::Uuid;
 
 fn volume_id(n: u128) -> VolumeId {
@@ -103,23 +101,13 @@ fn volumes_on_two_nodes_prevent_placement() {
 }
 
 #[test]
-fn hosts_store_a_new_volume_under_its_id_when_its_agent_can() {
+fn hosts_store_a_new_volume_under_its_id() {
     let mut world = World::new();
-    let (old, new) = (world.node(1), world.node(2));
-    let info = NodeInfo { level: ring_state::SUPPORTED_VERSION, ..world.state.node(new).unwrap().info.clone() };
-    world.run(Command::RegisterNode { node: new, boot: ring_types::RequestId(Uuid::from_u128(2)), info });
+    let new = world.node(1);
     let (db, _) = apply(&mut world, 1, mounting("db", &["data"]));
     assert!(volume(&world, "data").stored_by_id, "the volume has no node yet");
     assert_eq!(place(&mut world, 1, db, new), 0);
     assert!(volume(&world, "data").stored_by_id);
-
-    assert_eq!(world.run(Command::CreateVolume(create(8, "logs"))), Reply::Done);
-    let (other, _) = apply(&mut world, 2, mounting("other", &["logs"]));
-    assert_eq!(place(&mut world, 2, other, old), 0);
-    assert!(!volume(&world, "logs").stored_by_id, "an older agent uses the name");
-    let info = NodeInfo { level: ring_state::SUPPORTED_VERSION, ..world.state.node(old).unwrap().info.clone() };
-    world.run(Command::RegisterNode { node: old, boot: ring_types::RequestId(Uuid::from_u128(3)), info });
-    assert!(!volume(&world, "logs").stored_by_id, "the data stays in place after an upgrade");
 
     let there = CreateVolume { node: Some(new), ..create(7, "there") };
     assert_eq!(world.run(Command::CreateVolume(there)), Reply::Done);

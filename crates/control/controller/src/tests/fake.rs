@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use ring_state::{ApplyDeployment, Bootstrap, Command, EnrolNode, Entry, InstanceReport, Reply, RowKey, State};
-use ring_store::{Change, Committed, Leadership, MemberError, MemberVersion, ProposeError, StoreStatus, Update};
+use ring_store::{Change, Committed, Leadership, MemberError, ProposeError, StoreStatus, Update};
 use ring_support::lock;
 use ring_types::{
     ClusterId, Cpu, DeploymentId, ExitOutcome, ExitStatus, InstanceId, InstanceState, Kind, MemberId, Memory, Name, NodeCapacity,
@@ -32,7 +32,6 @@ struct Inner {
     failures: Mutex<u32>,
     panics: Mutex<bool>,
     members: Mutex<StoreStatus>,
-    levels: Mutex<Vec<MemberVersion>>,
 }
 
 pub(crate) struct FakeUpdates(broadcast::Receiver<Update>);
@@ -74,10 +73,6 @@ impl Cluster for FakeCluster {
 
     fn members(&self) -> StoreStatus {
         lock(&self.0.members).clone()
-    }
-
-    async fn levels(&self) -> Vec<MemberVersion> {
-        lock(&self.0.levels).clone()
     }
 
     async fn remove_member(&self, id: MemberId) -> Result<(), MemberError> {
@@ -123,7 +118,6 @@ impl FakeCluster {
             failures: Mutex::default(),
             panics: Mutex::default(),
             members: Mutex::new(single_member()),
-            levels: Mutex::default(),
         }));
         for n in 0..count {
             let node = NodeId(Uuid::now_v7());
@@ -138,9 +132,9 @@ impl FakeCluster {
         fake
     }
 
-    /// A cluster of the newest version, with agents that support it.
+    /// An initialised cluster.
     pub(crate) fn bootstrapped(nodes: u32) -> Self {
-        let (fake, level) = (Self::with_nodes(nodes), ring_state::SUPPORTED_VERSION);
+        let fake = Self::with_nodes(nodes);
         fake.apply(Command::Bootstrap(Bootstrap {
             cluster: ClusterId(Uuid::from_u128(9)),
             ca_certificate: String::new(),
@@ -151,18 +145,8 @@ impl FakeCluster {
             api_address: String::new(),
             admin: UserId(Uuid::from_u128(1)),
             admin_password_hash: String::new(),
-            level,
         }));
-        for node in fake.state().nodes() {
-            let info = NodeInfo { level, ..node.info.clone() };
-            fake.apply(Command::RegisterNode { node: node.id, boot: RequestId(Uuid::now_v7()), info });
-        }
         fake
-    }
-
-    /// Sets the versions that the members support.
-    pub(crate) fn set_levels(&self, levels: Vec<MemberVersion>) {
-        *lock(&self.0.levels) = levels;
     }
 
     pub(crate) fn state(&self) -> State {

@@ -1,7 +1,7 @@
 //! Tests timeouts and retries of jobs.
 
 use ring_types::{
-    Condition, DeploymentStatus, ExitOutcome, ExitStatus, Goal, InstanceId, InstanceState, NodeStatus, OnNodeLoss, Span,
+    Condition, DeploymentStatus, ExitOutcome, ExitStatus, Goal, InstanceId, InstanceState, NodeStatus, OnNodeLoss, Reason, Span,
     Specification, StartFailure, StopCause,
 };
 
@@ -26,7 +26,7 @@ fn running(world: &mut World, id: ring_types::DeploymentId) -> InstanceId {
 
 fn shown(world: &World, id: ring_types::DeploymentId) -> (DeploymentStatus, String) {
     let now = world.deployment(id);
-    (now.status, now.reason.clone())
+    (now.status, Reason::word(now.reason).to_owned())
 }
 
 #[test]
@@ -221,7 +221,7 @@ fn a_start_that_fails_uses_no_attempt() {
         world.fail_start(instance.id, StartFailure::ImagePull);
         let plan = world.settle();
         let now = world.deployment(id);
-        assert_eq!((now.status, now.reason.as_str()), (DeploymentStatus::Running, "image_pull"));
+        assert_eq!((now.status, Reason::word(now.reason)), (DeploymentStatus::Running, "image_pull"));
         assert!(now.message.starts_with("attempt 2 of 2 waits: simulated failure"), "{}", now.message);
         world.now = plan.wake_at.unwrap();
         let old: Vec<_> = world.instances(id).into_iter().filter(|i| i.goal == Goal::Remove).map(|i| i.id).collect();

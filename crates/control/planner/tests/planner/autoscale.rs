@@ -15,7 +15,7 @@ fn scaled(replicas: u32, min: u32, max: u32) -> Specification {
 
 /// Creates a cluster with one such worker that has been running for a long time.
 fn world(replicas: u32, min: u32, max: u32) -> (World, DeploymentId) {
-    let mut world = World::with_nodes(0);
+    let mut world = World::new();
     for n in 0..4 {
         world.node(&format!("n{n}"), 64_000, 1 << 40, &[]);
     }

@@ -106,7 +106,6 @@ pub(crate) fn bootstrap(world: &mut World) {
         api_address: String::new(),
         admin: UserId(world.new_uuid()),
         admin_password_hash: String::new(),
-        level: world.state.cluster_version(),
     };
     world.attempt(Command::Bootstrap(bootstrap)).unwrap();
 }
@@ -219,7 +218,7 @@ fn stalled_backups_leave_their_places_only_to_other_namespaces() {
 #[test]
 fn a_volume_of_the_image_inside_the_mount_is_a_problem() {
     for (destination, is_omitted) in [("/var/lib", true), ("/var/li", false)] {
-        let mut world = World::current(1);
+        let mut world = World::with_nodes(1);
         world.attempt(put_target("/a")).unwrap();
         let mut spec = Specification { image: "volume".into(), ..single(&["data-1"]) };
         (spec.volumes[0].destination, spec.volumes[0].backup) = (destination.into(), Some(Box::new(policy())));

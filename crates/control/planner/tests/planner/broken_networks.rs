@@ -1,8 +1,8 @@
 //! Tests the placement on nodes whose cluster network has a problem.
 
-use ring_state::{Bootstrap, Command, Reply, SUPPORTED_VERSION, State};
+use ring_state::{Bootstrap, Command, Reply, State};
 use ring_types::network::{NodeNetwork, NodeTunnel};
-use ring_types::{ClusterId, DataFormat, NetworkMode, NodeId, NodeInfo, RuntimeKind, Specification, UserId};
+use ring_types::{ClusterId, NetworkMode, NodeId, NodeInfo, RuntimeKind, Specification, UserId};
 use uuid::Uuid;
 
 use crate::broken_nodes::edit_info;
@@ -10,8 +10,8 @@ use crate::data_world::with_folder;
 use crate::world::{World, creates, name, worker};
 
 /// A cluster with one node in the cluster network.
-fn cluster(level: DataFormat) -> (World, NodeId) {
-    let mut world = World::current(0);
+fn cluster() -> (World, NodeId) {
+    let mut world = World::new();
     world.state = State::default();
     let reply = world.apply(Command::Bootstrap(Bootstrap {
         cluster: ClusterId(Uuid::from_u128(1)),
@@ -23,7 +23,6 @@ fn cluster(level: DataFormat) -> (World, NodeId) {
         api_address: "127.0.0.1:3030".into(),
         admin: UserId(Uuid::from_u128(2)),
         admin_password_hash: "hash".into(),
-        level,
     }));
     assert_eq!(reply, Reply::Done);
     let node = join(&mut world, 1);
@@ -54,7 +53,7 @@ fn add_overlap(info: &mut NodeInfo) {
 #[test]
 fn instances_wait_for_a_node_with_a_working_network() {
     for fault in [break_filter, add_overlap] {
-        let (mut world, broken) = cluster(SUPPORTED_VERSION);
+        let (mut world, broken) = cluster();
         let id = world.create(worker("web", 2));
         let outdated = world.plan_all();
         assert_eq!(creates(&outdated), 2);
@@ -71,7 +70,7 @@ fn instances_wait_for_a_node_with_a_working_network() {
 
 #[test]
 fn an_update_keeps_the_old_instance_until_the_repair() {
-    let (mut world, node) = cluster(SUPPORTED_VERSION);
+    let (mut world, node) = cluster();
     world.create(with_folder(1, "v1"));
     world.run_for(5);
     edit_info(&mut world, node, break_filter);
@@ -84,7 +83,7 @@ fn an_update_keeps_the_old_instance_until_the_repair() {
 
 #[test]
 fn instances_that_need_no_address_use_a_broken_node() {
-    let (mut world, node) = cluster(SUPPORTED_VERSION);
+    let (mut world, node) = cluster();
     edit_info(&mut world, node, break_filter);
     let inside = world.create(worker("inside", 1));
     let outside = world.create(Specification { namespace: name("outside"), ..worker("outside", 1) });
@@ -95,18 +94,16 @@ fn instances_that_need_no_address_use_a_broken_node() {
 }
 
 #[test]
-fn nodes_outside_the_network_and_older_releases_run_instances_without_an_address() {
-    let check = |level, edit: fn(&mut NodeInfo)| {
-        let (mut world, node) = cluster(level);
+fn nodes_outside_the_network_run_instances_without_an_address() {
+    let check = |edit: fn(&mut NodeInfo)| {
+        let (mut world, node) = cluster();
         edit_info(&mut world, node, break_filter);
         edit_info(&mut world, node, edit);
         let id = world.create(worker("web", 1));
         world.settle();
         assert_eq!(world.live(id)[0].network_address, None);
     };
-    check(SUPPORTED_VERSION, |info| *network(info) = NodeNetwork::unavailable("disabled"));
-    check(SUPPORTED_VERSION, |info| network(info).runtimes.clear());
-    check(SUPPORTED_VERSION, |info| info.network = None);
-    check(SUPPORTED_VERSION, |info| info.level = DataFormat(4));
-    check(DataFormat(4), |_| ());
+    check(|info| *network(info) = NodeNetwork::unavailable("disabled"));
+    check(|info| network(info).runtimes.clear());
+    check(|info| info.network = None);
 }

@@ -40,7 +40,7 @@ fn unchecked(image: &str) -> Specification {
 }
 
 fn started(spec: Specification) -> World {
-    let mut world = World::current(3);
+    let mut world = World::with_nodes(3);
     world.create(spec);
     world.run_for(5);
     world
@@ -48,7 +48,7 @@ fn started(spec: Specification) -> World {
 
 #[test]
 fn an_old_failed_start_is_not_the_status_after_a_loss() {
-    let mut world = World::current(3);
+    let mut world = World::with_nodes(3);
     world.create(worker("db", 1));
     world.step();
     let first = world.state.instances().next().unwrap().id;
@@ -153,7 +153,7 @@ fn the_first_engine_that_returns_does_not_make_the_others_lost() {
 
 #[test]
 fn a_failed_start_prefers_another_node_and_then_counts_against_the_first() {
-    let mut world = World::current(3);
+    let mut world = World::with_nodes(3);
     let nodes: Vec<_> = world.state.nodes().map(|node| node.id).collect();
     for name in ["a", "b", "c"] {
         let id = world.create(if name == "a" { job(name) } else { worker(name, 1) });
@@ -176,7 +176,7 @@ fn a_failed_start_prefers_another_node_and_then_counts_against_the_first() {
 
 #[test]
 fn a_full_disk_accepts_only_slots_with_data_there() {
-    let mut world = World::current(1);
+    let mut world = World::with_nodes(1);
     world.create(with_folder(1, "v1"));
     world.run_for(5);
     let instance = world.slots()[&0].clone();
@@ -225,7 +225,7 @@ fn an_update_waits_for_the_capacity_of_an_instance_that_was_stopped_before_its_s
 
 #[test]
 fn an_update_gets_the_capacity_of_the_update_that_it_supersedes() {
-    let mut world = World::current(2);
+    let mut world = World::with_nodes(2);
     world.create(needs(gated("db", 2, "v1"), 3000, 0));
     world.run_for(5);
     let superseded = world.create(needs(gated("db", 2, "v2"), 3000, 0));

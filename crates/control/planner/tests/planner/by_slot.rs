@@ -7,7 +7,7 @@ use crate::data_world::with_folder;
 use crate::world::{World, gated, needs};
 
 fn started(spec: Specification, nodes: u32) -> World {
-    let mut world = World::current(nodes);
+    let mut world = World::with_nodes(nodes);
     world.create(spec);
     world.run_for(15);
     world

@@ -13,8 +13,8 @@ use ring_state::{Command, DeploymentChange as Done, EventKind, Reply, TrafficRol
 use ring_types::UpdateParallelism::{Count, Percent};
 use ring_types::ingress::RouteDefinition;
 use ring_types::{
-    Autoscale, CanaryPolicy, Cpu, DeploymentId, ExitOutcome, NetworkMode, NodeStatus, Span, Specification, UpdateParallelism,
-    UpdatePolicy,
+    Autoscale, CanaryPolicy, Cpu, DeploymentId, ExitOutcome, NetworkMode, NodeStatus, Reason, Span, Specification,
+    UpdateParallelism, UpdatePolicy,
 };
 
 use crate::data_world::with_folder;
@@ -33,7 +33,7 @@ fn manual(spec: Specification, replicas: UpdateParallelism) -> Specification {
 
 /// Runs the first version on three nodes, and then the second. Returns both ids.
 fn update(first: Specification, second: Specification) -> (World, DeploymentId, DeploymentId) {
-    let mut world = World::current(3);
+    let mut world = World::with_nodes(3);
     let old = world.create(first);
     world.run_for(5);
     let new = world.create(second);
@@ -81,7 +81,7 @@ fn the_old_version_keeps_all_instances_until_the_promotion() {
         world.advance(Span::seconds(100_000));
         world.run_for(3);
         assert_eq!((world.sizes([old, new]), world.role(new)), ([4, count], TrafficRole::Canary { weight: 10 }));
-        assert_eq!(world.deployment(new).reason, "canary_waiting");
+        assert_eq!(world.deployment(new).reason, Some(Reason::CanaryWaiting));
         assert!(world.message().contains("`ring deployment promote ns/db`"), "{}", world.message());
         assert_eq!((world.promote(old), world.promote(new)), (Ok(Done::Scaled), Ok(Done::Unchanged)));
         assert_eq!(world.count_events(new, EventKind::CanaryPromoted), 1);
@@ -93,9 +93,9 @@ fn the_old_version_keeps_all_instances_until_the_promotion() {
 #[test]
 fn a_canary_without_health_checks_is_ready_after_ten_seconds() {
     let (mut world, _, new) = update(worker("db", 2), manual(Specification { image: "v2".into(), ..worker("db", 2) }, Count(1)));
-    assert_eq!(world.deployment(new).reason, "rolling_out");
+    assert_eq!(world.deployment(new).reason, Some(Reason::RollingOut));
     world.run_for(7);
-    assert_eq!(world.deployment(new).reason, "canary_waiting");
+    assert_eq!(world.deployment(new).reason, Some(Reason::CanaryWaiting));
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn a_canary_that_never_becomes_ready_cannot_be_promoted_and_fails_at_the_deadlin
     assert!(world.promote(new).unwrap_err().contains("only 0 of 2 instances"));
     assert_eq!(world.run_for(120), 4);
     let failed = world.deployment(new);
-    assert!(failed.reason == "rollout_deadline" && failed.message.starts_with("0 of 2 ready"), "{}", failed.message);
+    assert!(failed.reason == Some(Reason::RolloutDeadline) && failed.message.starts_with("0 of 2 ready"), "{}", failed.message);
     assert_eq!(world.sizes([old, new]), [4, 0]);
     assert!([old, new].iter().all(|id| world.promote(*id).unwrap_err().contains("is not a canary")));
 }
@@ -240,7 +240,7 @@ fn a_lost_node_restarts_the_observation() {
 fn no_old_instance_makes_room_for_a_canary() {
     let large = |image| needs(gated("db", 3, image), 3000, 0);
     let (mut world, old, new) = update(large("v1"), manual(large("v2"), Count(1)));
-    assert_eq!((world.sizes([old, new]), world.deployment(new).reason.as_str()), ([3, 0], "not_placed"));
+    assert_eq!((world.sizes([old, new]), Reason::word(world.deployment(new).reason)), ([3, 0], "not_placed"));
     assert_eq!(world.run_for(120), 3);
     assert!(world.deployment(new).has_failed_rollout());
 }

@@ -4,7 +4,7 @@ use ring_state::{Command, DeploymentChange};
 use ring_types::DeploymentStatus::{Completed, Failed, Pending, Running};
 use ring_types::ExitOutcome::{self, Code, Unknown};
 use ring_types::RestartOn::{self, Always, Failure, Never};
-use ring_types::{DependencySpec, NodeStatus, Prerequisite, Span, Specification, StartFailure, UnknownExit};
+use ring_types::{DependencySpec, NodeStatus, Prerequisite, Reason, Span, Specification, StartFailure, UnknownExit};
 
 use crate::data_world::with_folder;
 use crate::world::{DEADLINE, World, gated, worker};
@@ -45,7 +45,7 @@ fn the_policy_decides_only_about_the_exits_of_the_program() {
 
 #[test]
 fn a_failed_start_a_drain_a_disconnect_and_a_lost_node_are_no_result() {
-    let mut world = World::current(3);
+    let mut world = World::with_nodes(3);
     let id = world.create(seed(Never, 1));
     world.settle();
     world.fail_start(world.live(id)[0].id, StartFailure::ImagePull);
@@ -148,7 +148,7 @@ fn the_exit_code_decides_each_kind_of_update() {
 #[test]
 fn each_condition_waits_for_its_own_step() {
     for code in [0, 1] {
-        let mut world = World::current(1);
+        let mut world = World::with_nodes(1);
         let db = world.create(seed(Never, 1));
         let conditions = [Prerequisite::Started, Prerequisite::Running, Prerequisite::Completed];
         let ids = conditions.map(|condition| world.create(after("db", condition, worker(condition.as_str(), 1))));
@@ -161,8 +161,8 @@ fn each_condition_waits_for_its_own_step() {
         assert_eq!(placed(&mut world), [1, 0, 0]);
         world.end(world.live(db)[0].id, Code(code));
         assert_eq!(placed(&mut world), if code == 0 { [1, 0, 1] } else { [1, 0, 0] });
-        assert_eq!(world.deployment(ids[1]).reason, "dependency_failed");
-        assert_eq!(world.deployment(ids[2]).reason == "dependency_failed", code == 1);
+        assert_eq!(world.deployment(ids[1]).reason, Some(Reason::DependencyFailed));
+        assert_eq!(world.deployment(ids[2]).reason == Some(Reason::DependencyFailed), code == 1);
     }
 }
 

@@ -1,7 +1,7 @@
 //! Tests concurrency groups.
 
 use ring_state::{Action, Command, Reply};
-use ring_types::{Concurrency, DependencySpec, ExitOutcome, InstanceId, Prerequisite, Specification};
+use ring_types::{Concurrency, DependencySpec, ExitOutcome, InstanceId, Prerequisite, Reason, Specification};
 
 use crate::affected::changed;
 use crate::world::{World, job, name};
@@ -54,7 +54,7 @@ fn the_state_machine_enforces_the_limit_also_between_attempts() {
     let (id, node) = (InstanceId(world.new_uuid()), instance.node);
     let actions = vec![Action::CreateInstance { id, deployment, slot: 0, attempt: 1, node, restart: false, hold: false }];
     assert_eq!(world.apply(Command::Plan { actions }), Reply::Planned { skipped: 1 });
-    assert_eq!(world.deployment(deployment).reason, "queued");
+    assert_eq!(world.deployment(deployment).reason, Some(Reason::Queued));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Tests a third version during or after an update that does not succeed. The first version and its data must stay.
 
 use ring_state::{Command, DeploymentChange};
-use ring_types::{Condition, DataFormat, DeploymentStatus, ExitOutcome, Specification};
+use ring_types::{Condition, DeploymentStatus, ExitOutcome, Specification};
 
 use crate::world::{World, gated, worker};
 
@@ -65,17 +65,6 @@ fn a_second_version_without_checks_counts_as_good_until_it_crashes() {
         }
         assert_eq!(world.change(unchecked("v3"), false).outcome, DeploymentChange::Updated(if crashes { first } else { second }));
     }
-}
-
-#[test]
-fn released_clusters_replace_the_second_version() {
-    let mut world = World::of_release(DataFormat(5));
-    world.node("n0", 4000, 8000, &[]);
-    world.create(gated("db", 1, "v1"));
-    world.run_for(5);
-    switch_to(&mut world, gated("db", 1, "v2-broken"));
-    let second = world.db();
-    assert_eq!(world.change(gated("db", 1, "v3"), true).outcome, DeploymentChange::Updated(second));
 }
 
 #[test]

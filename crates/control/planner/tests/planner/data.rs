@@ -2,8 +2,7 @@
 
 use ring_state::{Command, DeploymentChange, InstanceReport};
 use ring_types::{
-    DataFormat, DeploymentStatus, ExitOutcome, Feature, Goal, InstanceState, NodeStatus, Port, Protocol, Span, Specification,
-    StartFailure, VolumeKind,
+    DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeStatus, Port, Protocol, Span, Specification, StartFailure, VolumeKind,
 };
 
 use crate::data_world::{mount, with_folder};
@@ -17,7 +16,7 @@ fn databases(image: &str) -> [Specification; 3] {
 
 /// Starts a database, and fills its node afterwards, so that the score prefers every other node.
 fn started(spec: Specification) -> World {
-    let mut world = World::current(3);
+    let mut world = World::with_nodes(3);
     for (_, volume) in spec.named_volumes() {
         world.create_volume(volume.as_str());
     }
@@ -98,7 +97,7 @@ fn an_update_keeps_the_node_of_a_folder_also_after_a_deletion() {
 #[test]
 fn a_restart_before_the_first_report_continues_with_the_volumes_of_the_image() {
     for (replicas, restarts) in [(1, 1), (3, 1), (2, 2)] {
-        let mut world = World::current(3);
+        let mut world = World::with_nodes(3);
         let old = world.create(gated("db", replicas, "volume"));
         world.settle();
         let started = world.live(old);
@@ -120,7 +119,7 @@ fn a_restart_before_the_first_report_continues_with_the_volumes_of_the_image() {
 
 #[test]
 fn a_restart_prepares_a_slot_only_after_its_old_instance_has_reported_its_volumes() {
-    let mut world = World::current(3);
+    let mut world = World::with_nodes(3);
     let old = world.create(gated("db", 2, "volume"));
     world.settle();
     let started = world.live(old);
@@ -146,7 +145,7 @@ fn a_restart_prepares_a_slot_only_after_its_old_instance_has_reported_its_volume
 
 #[test]
 fn scaling_before_the_first_report_does_not_give_up_the_volumes_of_the_image() {
-    let mut world = World::current(3);
+    let mut world = World::with_nodes(3);
     world.create(gated("db", 1, "volume"));
     // `ring scale db=1` repeats the specification with the shown default of `on_node_loss`.
     world.change(Specification { reschedule_with_data: true, ..gated("db", 1, "volume") }, false);
@@ -234,7 +233,7 @@ fn one_command_starts_a_waiting_slot_without_its_data() {
 
 #[test]
 fn an_empty_start_leaves_the_other_slots_alone() {
-    let mut world = World::current(3);
+    let mut world = World::with_nodes(3);
     world.create(gated("db", 3, "volume"));
     world.run_for(5);
     let before = world.data();
@@ -305,7 +304,7 @@ fn shared_folders_and_an_explicit_reschedule_move_and_change_in_place() {
 
 #[test]
 fn an_explicit_reschedule_never_puts_two_versions_on_one_folder() {
-    let mut world = World::current(1);
+    let mut world = World::with_nodes(1);
     for image in ["v1", "v2"] {
         world.create(Specification { reschedule_with_data: true, ..with_folder(1, image) });
         world.run_for(15);
@@ -314,28 +313,10 @@ fn an_explicit_reschedule_never_puts_two_versions_on_one_folder() {
 }
 
 #[test]
-fn an_upgrade_adopts_running_instances_in_any_slot_and_restarts_nothing() {
-    let mut world = World::of_release(DataFormat(4));
-    let nodes = ["a", "b", "c"].map(|name| world.node(name, 4000, 8000, &[]));
-    world.create(with_folder(1, "v1"));
-    world.run_for(5);
-    world.drain_within(nodes[0], 3600);
-    world.run_for(10);
-    world.set_schedulable(nodes[0], true);
-    let moved = world.slots()[&1].clone();
-    world.apply(Command::RaiseLevel { level: Feature::DataSafety.version() });
-    world.run_for(5);
-    assert_eq!((world.slots()[&0].id, world.slots()[&0].goal), (moved.id, Goal::Run));
-    world.end(moved.id, ExitOutcome::Code(1));
-    world.run_for(5);
-    assert_eq!(world.slots()[&0].node, moved.node);
-}
-
-#[test]
 fn a_failed_first_start_binds_no_data() {
     let [folder, _, named] = databases("v1");
     for spec in [folder, named] {
-        let mut world = World::current(2);
+        let mut world = World::with_nodes(2);
         world.create_volume("data");
         let id = world.create(spec);
         world.settle();
@@ -355,7 +336,7 @@ fn a_failed_first_start_binds_no_data() {
 
 #[test]
 fn a_retry_of_a_job_finds_its_folder() {
-    let mut world = World::current(3);
+    let mut world = World::with_nodes(3);
     let id = world.create(Specification { retries: 1, volumes: with_folder(1, "").volumes, ..job("backup") });
     world.settle();
     let first = world.live(id)[0].clone();
@@ -389,7 +370,7 @@ fn a_single_replica_keeps_the_node_of_its_port_until_that_node_leaves() {
 
 #[test]
 fn volumes_that_a_deployment_mounts_together_get_one_node() {
-    let mut world = World::current(3);
+    let mut world = World::with_nodes(3);
     let mounting = |name, volumes: &[&str]| Specification {
         volumes: volumes.iter().map(|volume| mount(VolumeKind::Volume, volume)).collect(),
         ..worker(name, 1)

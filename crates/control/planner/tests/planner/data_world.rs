@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_state::{Command, Instance, InstanceReport, NodeUpdate, Refusal, Reply, SUPPORTED_VERSION};
+use ring_state::{Command, Instance, InstanceReport, NodeUpdate, Refusal, Reply};
 use ring_types::{
     DeploymentId, ExitOutcome, Goal, InstanceState, MountSpec, NodeId, Permission, Span, Specification, StartFailure,
     VolumeDriver, VolumeKind,
@@ -35,10 +35,6 @@ pub(crate) fn with_folder(replicas: u32, image: &str) -> Specification {
 }
 
 impl World {
-    pub(crate) fn current(nodes: u32) -> Self {
-        Self::with_agents(nodes, SUPPORTED_VERSION)
-    }
-
     /// Runs planner and agents for this number of seconds. Returns the lowest number of ready instances of `db`.
     ///
     /// Images that start with `volume` declare one. Those that end with `broken` never become ready.

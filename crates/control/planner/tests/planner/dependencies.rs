@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use ring_planner::affected;
 use ring_state::{RowKey, State};
 use ring_types::{
-    CheckSpec, Condition, DependencySpec, DeploymentId, DeploymentStatus, ExitOutcome, Prerequisite, Span, Specification,
+    CheckSpec, Condition, DependencySpec, DeploymentId, DeploymentStatus, ExitOutcome, Prerequisite, Reason, Span, Specification,
 };
 
 use crate::rollouts::create_ready;
@@ -24,7 +24,7 @@ fn runs(spec: Specification, name: &str) -> Specification {
 }
 
 fn reason(world: &World, id: DeploymentId) -> (DeploymentStatus, String) {
-    (world.deployment(id).status, world.deployment(id).reason.clone())
+    (world.deployment(id).status, Reason::word(world.deployment(id).reason).to_owned())
 }
 
 fn finish(world: &mut World, id: DeploymentId, code: i32) {
@@ -53,7 +53,7 @@ fn a_worker_starts_when_the_job_before_it_has_completed() {
     world.settle();
     assert_eq!(world.live(api).len(), 0);
     let shown = world.deployment(api);
-    assert_eq!((shown.status, shown.reason.as_str()), (DeploymentStatus::Pending, "dependency_waiting"));
+    assert_eq!((shown.status, Reason::word(shown.reason)), (DeploymentStatus::Pending, "dependency_waiting"));
     assert_eq!(shown.conditions, [Condition::Waiting]);
     assert_eq!(shown.message, "waits until 'migrate' has completed");
     world.run_all(migrate);

@@ -1,9 +1,9 @@
 //! Tests `stop_on_disconnect`.
 
-use ring_state::{Command, NodeChange, RejectionReason, SUPPORTED_VERSION};
+use ring_state::{Command, NodeChange};
 use ring_types::{
-    DeploymentId, DeploymentStatus, ExitOutcome, InstanceId, InstanceState, NodeId, NodeInfo, NodeStatus, OnNodeLoss, RequestId,
-    Span, Specification, StopCause, Timestamp, UnknownExit,
+    DeploymentId, DeploymentStatus, ExitOutcome, InstanceId, InstanceState, NodeId, NodeStatus, OnNodeLoss, Reason, Span,
+    Specification, StopCause, Timestamp, UnknownExit,
 };
 
 use crate::world::{World, job, worker};
@@ -14,18 +14,6 @@ const CERTAIN: Span = Span::seconds(30 + 5 + 15);
 fn alone(mut spec: Specification) -> Specification {
     (spec.stop_on_disconnect, spec.stop_grace) = (Some(Span::seconds(30)), Span::seconds(5));
     spec
-}
-
-/// Creates nodes with agents that support `stop_on_disconnect`.
-fn world(nodes: u32) -> World {
-    let mut world = World::with_nodes(nodes);
-    world.apply(Command::RaiseLevel { level: SUPPORTED_VERSION });
-    let all: Vec<_> = world.state.nodes().cloned().collect();
-    for node in all {
-        let info = NodeInfo { level: SUPPORTED_VERSION, ..node.info.clone() };
-        world.apply(Command::RegisterNode { node: node.id, boot: node.boot, info });
-    }
-    world
 }
 
 fn lose(world: &mut World, node: NodeId, silent_since: Timestamp) {
@@ -54,7 +42,7 @@ fn state_of(world: &World, instance: InstanceId) -> InstanceState {
 #[test]
 fn an_instance_is_lost_only_after_its_agent_must_have_stopped_it() {
     for spec in [worker("w", 1), job("j")] {
-        let mut world = world(2);
+        let mut world = World::with_nodes(2);
         let (id, first, _, silent) = cut_off(&mut world, spec);
         let plan = world.settle();
         assert_eq!(plan.wakes.get(&id), Some(&(silent + CERTAIN)));
@@ -72,7 +60,7 @@ fn an_instance_is_lost_only_after_its_agent_must_have_stopped_it() {
 
 #[test]
 fn a_worker_is_replaced_only_after_the_disconnect_timeout() {
-    let mut world = world(2);
+    let mut world = World::with_nodes(2);
     let (id, _, node, silent) = cut_off(&mut world, worker("w", 1));
     world.now = silent + CERTAIN;
     world.settle();
@@ -84,7 +72,7 @@ fn a_worker_is_replaced_only_after_the_disconnect_timeout() {
 /// The time from an earlier leader is not used, because its clock was another one.
 #[test]
 fn a_new_leader_restarts_the_disconnect_timeout() {
-    let mut world = world(2);
+    let mut world = World::with_nodes(2);
     let (id, first, _, silent) = cut_off(&mut world, worker("w", 1));
     world.advance(Span::seconds(10));
     world.leading_since = world.now;
@@ -96,7 +84,7 @@ fn a_new_leader_restarts_the_disconnect_timeout() {
 
 #[test]
 fn deletion_waits_for_the_timeout_only_for_claimed_instances() {
-    let mut world = world(2);
+    let mut world = World::with_nodes(2);
     let (id, first, _, silent) = cut_off(&mut world, worker("w", 1));
     world.delete(id);
     world.settle();
@@ -116,7 +104,7 @@ fn deletion_waits_for_the_timeout_only_for_claimed_instances() {
 
 #[test]
 fn an_instance_on_a_removed_node_counts_as_stopped() {
-    let mut world = world(2);
+    let mut world = World::with_nodes(2);
     let (_, first, node, _) = cut_off(&mut world, worker("w", 1));
     world.apply(Command::RemoveNode { node });
     world.settle();
@@ -125,7 +113,7 @@ fn an_instance_on_a_removed_node_counts_as_stopped() {
 
 /// The agent has stopped the instance, and the node is connected again before the instance counts as lost.
 fn back_in_time(spec: Specification) -> (World, DeploymentId, InstanceId) {
-    let mut world = world(2);
+    let mut world = World::with_nodes(2);
     let (id, first, node, _) = cut_off(&mut world, spec);
     world.register(node, 4000, 8000);
     world.end_disconnected(first, ExitOutcome::Signal { signal: 15, oom_killed: false });
@@ -153,14 +141,14 @@ fn a_job_stopped_on_disconnect_fails_with_the_actual_reason() {
         (deployment.status, exit),
         (DeploymentStatus::Failed, Some(ExitOutcome::Signal { signal: 15, oom_killed: false }))
     );
-    assert_eq!(deployment.reason, "disconnected");
+    assert_eq!(deployment.reason, Some(Reason::Disconnected));
     assert!(deployment.message.contains("stop_on_disconnect"), "{}", deployment.message);
 }
 
 /// The instance already counts as lost. The later report corrects its exit status.
 #[test]
 fn a_late_report_corrects_a_lost_instance() {
-    let mut world = world(2);
+    let mut world = World::with_nodes(2);
     let (id, first, node, silent) = cut_off(&mut world, job("j"));
     world.now = silent + CERTAIN;
     world.settle();
@@ -174,26 +162,11 @@ fn a_late_report_corrects_a_lost_instance() {
 
 #[test]
 fn a_deployment_waits_for_its_node_when_configured() {
-    let mut world = world(2);
+    let mut world = World::with_nodes(2);
     let mut spec = worker("w", 1);
     spec.on_node_loss = OnNodeLoss::Wait;
     let (_, first, ..) = cut_off(&mut world, spec);
     world.advance(Span::seconds(3600));
     world.settle();
     assert_eq!(state_of(&world, first), InstanceState::Running);
-}
-
-#[test]
-fn agents_without_stop_on_disconnect_are_excluded() {
-    let mut world = World::with_agents(2, ring_types::DataFormat::FIRST);
-    let id = world.create(alone(worker("w", 1)));
-    world.settle();
-    let failure = world.deployment(id).placement_failure.clone().unwrap();
-    assert_eq!((failure.reasons.len(), &failure.reasons[0].reason), (1, &RejectionReason::AgentTooOld));
-    let node = world.state.nodes().next().unwrap().clone();
-    let info = NodeInfo { level: SUPPORTED_VERSION, ..node.info.clone() };
-    let boot = RequestId(world.new_uuid());
-    world.apply(Command::RegisterNode { node: node.id, boot, info });
-    world.settle();
-    assert_eq!(world.live(id)[0].node, node.id);
 }

@@ -2,8 +2,8 @@
 
 use ring_state::{Command, NodeUpdate, Reply, may_run};
 use ring_types::{
-    DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceState, MountSpec, NodeId, Permission, Port, Protocol, Span,
-    Specification, StopCause, Timestamp, VolumeDriver, VolumeKind,
+    DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceState, MountSpec, NodeId, Permission, Port, Protocol, Reason,
+    Span, Specification, StopCause, Timestamp, VolumeDriver, VolumeKind,
 };
 
 use crate::rollouts::{create_ready, make_ready, remove_stopped, wanted};
@@ -86,7 +86,7 @@ fn an_instance_without_a_replacement_stays_until_the_deadline() {
     drain(&mut world, node, HOUR);
     let plan = world.settle();
     let deployment = world.deployment(id);
-    assert_eq!((deployment.status, deployment.reason.as_str()), (DeploymentStatus::Running, "not_placed"));
+    assert_eq!((deployment.status, Reason::word(deployment.reason)), (DeploymentStatus::Running, "not_placed"));
     assert_eq!((wanted(&world, id), plan.wakes.get(&id)), (1, Some(&(world.now + HOUR))));
     world.advance(HOUR);
     world.settle();
@@ -181,7 +181,7 @@ fn jobs_run_to_their_end_or_to_the_deadline() {
     world.settle();
     assert_eq!(world.deployment(done).status, DeploymentStatus::Completed);
     let cut = world.deployment(cut);
-    assert_eq!((cut.status, cut.reason.as_str()), (DeploymentStatus::Failed, "drained"), "{}", cut.message);
+    assert_eq!((cut.status, Reason::word(cut.reason)), (DeploymentStatus::Failed, "drained"), "{}", cut.message);
     assert!(matches!(cut.exit.as_ref().unwrap().outcome, ExitOutcome::Signal { signal: 15, .. }));
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ring_state::{Command, NodeUpdate, may_start};
-use ring_types::{Constraint, DeploymentStatus, ExitOutcome, NetworkMode, NodeStatus, RestartOn, Specification};
+use ring_types::{Constraint, DeploymentStatus, ExitOutcome, NetworkMode, NodeStatus, Reason, RestartOn, Specification};
 
 use crate::affected::changed;
 use crate::data_world::with_folder;
@@ -125,7 +125,7 @@ fn a_full_node_delays_neither_an_update_nor_its_cancellation() {
     for (image, expected) in [("v1", "- v1 v1 v1"), ("v2", "- v2 v2 v2")] {
         let id = world.create(everywhere(image));
         assert_eq!((world.images_after(20).as_str(), world.deployment(id).is_rolling_out()), (expected, false));
-        assert!(world.deployment(id).reason == "not_placed" && world.message().contains("insufficient cpu on 1 node"));
+        assert!(world.deployment(id).reason == Some(Reason::NotPlaced) && world.message().contains("insufficient cpu on 1 node"));
     }
     world.create(everywhere("v3"));
     assert!(world.images_after(9).starts_with("- v3 v3"));
@@ -147,7 +147,7 @@ fn an_update_that_would_leave_a_node_without_its_instance_fails() {
 fn no_matching_node_is_no_success() {
     let mut world = World::running(on(&["n1"], everywhere("v1")), 1);
     let found = world.deployment(world.db());
-    assert_eq!((found.status, found.reason.as_str()), (DeploymentStatus::InsufficientResources, "no_matching_node"));
+    assert_eq!((found.status, Reason::word(found.reason)), (DeploymentStatus::InsufficientResources, "no_matching_node"));
     changed(&mut world, |world| world.join("n1"));
     assert_eq!(world.images_after(3), "- v1");
     let new = world.create(on(&["typo"], everywhere("v2")));
@@ -194,7 +194,7 @@ fn a_program_that_completes_runs_once_on_each_node() {
 
 #[test]
 fn one_join_of_200_nodes_writes_one_placement_for_each_of_10_workers() {
-    let mut world = World::current(200);
+    let mut world = World::with_nodes(200);
     for number in 0..10 {
         world.create(Specification { every_node: true, ..gated(&format!("w{number}"), 1, "v1") });
     }

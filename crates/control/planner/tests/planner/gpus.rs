@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use ring_state::{Command, SUPPORTED_VERSION, may_start};
-use ring_types::{ContainerOptions, DeploymentStatus, NodeInfo, Span, Specification, UpdateOrder, UpdatePolicy};
+use ring_state::{Command, may_start};
+use ring_types::{ContainerOptions, DeploymentStatus, NodeInfo, Reason, Span, Specification, UpdateOrder, UpdatePolicy};
 
 use crate::world::{World, gated, job, worker};
 
@@ -13,7 +13,7 @@ fn with_gpus(spec: Specification, gpus: u32) -> Specification {
 
 /// Two nodes. The second one has the GPUs `a`, `b` and `c`.
 fn world() -> World {
-    let mut world = World::with_agents(2, SUPPORTED_VERSION);
+    let mut world = World::with_nodes(2);
     let node = world.state.nodes().last().unwrap().clone();
     let info = NodeInfo { gpus: ["a", "b", "c"].map(String::from).into(), ..node.info.clone() };
     world.apply(Command::RegisterNode { node: node.id, boot: node.boot, info });
@@ -31,7 +31,7 @@ fn a_job_waits_for_free_gpus() {
     world.settle();
     assert_eq!([first, third].map(|id| world.live(id)[0].gpus.concat()), ["ab", "c"]);
     assert!(world.deployment(second).message.contains("insufficient GPUs"), "{:?}", world.deployment(second));
-    assert_eq!(world.deployment(large).reason, "insufficient_resources");
+    assert_eq!(world.deployment(large).reason, Some(Reason::InsufficientResources));
     world.finish_jobs();
     assert_eq!(world.instances(second)[0].gpus, ["a", "b"]);
 }

@@ -61,7 +61,7 @@ impl World {
 
 #[test]
 fn the_first_member_gets_a_node_that_suits_the_later_ones() {
-    let mut world = World::current(4);
+    let mut world = World::with_nodes(4);
     world.run_group([on(&["n0"], with_port(gated("port", 1, "v1"))), on(&["n1"], needs(gated("load", 1, "v1"), 1500, 1))]);
     world.run_group([on(&["n3"], needs(gated("busy", 4, "v1"), 1, 1000))]);
     let later = |spec| grouped(after("db", Prerequisite::Running, spec));
@@ -76,7 +76,7 @@ fn the_first_member_gets_a_node_that_suits_the_later_ones() {
 
 #[test]
 fn a_group_without_a_common_node_binds_no_data_and_names_the_member() {
-    let mut world = World::current(2);
+    let mut world = World::with_nodes(2);
     assert!(world.run_group([grouped(single(&["data"])), grouped(on(&["n9"], gated("web", 1, "v1")))]).is_empty());
     assert!(world.message().contains("placement group 'app' needs a node that also suits 'web'"), "{}", world.message());
     changed(&mut world, |world| world.deploy(grouped(on(&["n1"], gated("web", 1, "v1")))).unwrap());
@@ -94,7 +94,7 @@ fn shared_volumes_connect_a_group_with_other_deployments() {
 
 #[test]
 fn a_group_without_data_stays_together_through_an_update_a_drain_and_a_loss() {
-    let mut world = World::current(3);
+    let mut world = World::with_nodes(3);
     let version = |image| [grouped(gated("db", 2, image)), grouped(with_port(gated("web", 1, image)))];
     assert_eq!(world.run_group(version("v1")), ["n0"; 3]);
     assert_eq!((world.run_group(version("v2")), world.state.deployments().count()), (vec!["n0".to_owned(); 3], 2));
@@ -109,7 +109,7 @@ fn a_group_without_data_stays_together_through_an_update_a_drain_and_a_loss() {
 
 #[test]
 fn a_drain_waits_for_the_job_of_a_group() {
-    let mut world = World::current(2);
+    let mut world = World::with_nodes(2);
     let task = world.create(grouped(job("task")));
     world.run_group([grouped(gated("db", 1, "v1"))]);
     world.drain_within(world.node_named("n0"), 600);
@@ -143,7 +143,7 @@ fn a_member_with_data_on_another_node_keeps_its_old_version() {
 
 #[test]
 fn a_move_takes_all_volumes_and_members_along_but_no_folder() {
-    let mut world = World::current(2);
+    let mut world = World::with_nodes(2);
     world.run_group([grouped(mounting("a", &["x"])), grouped(mounting("b", &["y"])), grouped(gated("web", 1, "v1"))]);
     let id = world.start_move("x", world.node_named("n1")).unwrap();
     assert_eq!(ring_planner::transfers::check_destination(&world.state, &world.transfer(id)), Ok(()));
@@ -154,7 +154,7 @@ fn a_move_takes_all_volumes_and_members_along_but_no_folder() {
 
 #[test]
 fn a_late_plan_cannot_split_a_group() {
-    let mut world = World::current(2);
+    let mut world = World::with_nodes(2);
     world.create(grouped(gated("db", 1, "v1")));
     let actions = world.plan_all().actions;
     let web = world.create(grouped(on(&["n1"], gated("web", 1, "v1"))));

@@ -1,6 +1,8 @@
 //! Tests the effects of health checks on workers.
 
-use ring_types::{CheckAction, Condition, DeploymentStatus, ExitOutcome, Goal, InstanceState, Span, Specification, StopCause};
+use ring_types::{
+    CheckAction, Condition, DeploymentStatus, ExitOutcome, Goal, InstanceState, Reason, Span, Specification, StopCause,
+};
 
 use crate::world::{World, check, gated, is_jittered, worker};
 
@@ -56,7 +58,7 @@ fn an_unhealthy_instance_counts_as_a_crash_with_any_exit_status() {
             let wake = world.settle().wake_at.unwrap();
             assert!(is_jittered(wake.since(world.now), Span::seconds(1 << (restart - 1))), "the backoff of crashes applies");
             let shown = world.deployment(id);
-            assert_eq!((shown.reason.as_str(), shown.restart_count), ("unhealthy", restart - 1));
+            assert_eq!((Reason::word(shown.reason), shown.restart_count), ("unhealthy", restart - 1));
             let expected = format!("health check 0 (tcp) failed: refused; restart {restart} of 5 after ");
             assert!(shown.message.starts_with(&expected), "{}", shown.message);
             world.now = wake;
@@ -69,7 +71,7 @@ fn an_unhealthy_instance_counts_as_a_crash_with_any_exit_status() {
         world.end(instance, outcome.clone());
         world.settle();
         let shown = world.deployment(id);
-        assert_eq!((shown.status, shown.reason.as_str()), (DeploymentStatus::CrashLoopBackOff, "unhealthy"));
+        assert_eq!((shown.status, Reason::word(shown.reason)), (DeploymentStatus::CrashLoopBackOff, "unhealthy"));
         assert_eq!(shown.restart_count, 5);
     }
 }
@@ -88,7 +90,7 @@ fn an_instance_stopped_by_its_check_is_not_replaced() {
     assert_eq!(world.settle().wake_at, None);
     let shown = world.deployment(id);
     assert_eq!((world.live(id).len(), shown.status, shown.restart_count), (1, DeploymentStatus::Running, 0));
-    assert_eq!(shown.reason, "stopped_by_check");
+    assert_eq!(shown.reason, Some(Reason::StoppedByCheck));
     let kept = world.state.instance(all[0].id).unwrap();
     assert_eq!((kept.goal, kept.state), (Goal::Stop, InstanceState::Exited), "the instance is kept for its logs");
     world.health(all[1].id, true, &[0]);
@@ -96,7 +98,7 @@ fn an_instance_stopped_by_its_check_is_not_replaced() {
     world.end(all[1].id, signal());
     world.settle();
     let shown = world.deployment(id);
-    assert_eq!((shown.status, shown.reason.as_str()), (DeploymentStatus::Error, "stopped_by_check"));
+    assert_eq!((shown.status, Reason::word(shown.reason)), (DeploymentStatus::Error, "stopped_by_check"));
     let expected = "2 of 2 stopped because health check 0 (tcp) failed: refused; restart or apply the deployment to start \
                     them again";
     assert_eq!(shown.message, expected);
@@ -120,7 +122,7 @@ fn scaling_down_removes_a_stopped_slot_first() {
     world.settle();
     assert_eq!(world.state.instance(first).unwrap().goal, Goal::Remove);
     let running = world.live(id).iter().filter(|i| i.goal == Goal::Run).count();
-    assert_eq!((running, world.deployment(id).reason.as_str()), (2, ""));
+    assert_eq!((running, Reason::word(world.deployment(id).reason)), (2, ""));
 }
 
 #[test]

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use ring_state::{Command, SUPPORTED_VERSION};
+use ring_state::Command;
 use ring_types::network::HostSuffix;
-use ring_types::{DataFormat, ExitOutcome, NodeStatus, Specification};
+use ring_types::{ExitOutcome, NodeStatus, Specification};
 
 use crate::data_world::with_folder;
 use crate::world::{World, gated};
@@ -54,7 +54,7 @@ fn check_life(world: &mut World, names: &[HostSuffix]) {
 
 #[test]
 fn a_slot_keeps_its_host_name_through_its_life() {
-    let mut world = World::current(2);
+    let mut world = World::with_nodes(2);
     world.create(stable(with_folder(2, "v1")));
     let names = world.host_names();
     check_life(&mut world, &names);
@@ -65,24 +65,8 @@ fn a_slot_keeps_its_host_name_through_its_life() {
 }
 
 #[test]
-fn a_slot_from_before_the_upgrade_keeps_the_name_that_it_has() {
-    let mut world = World::of_release(DataFormat(5));
-    let node = world.node("a", 4000, 8000, &[]);
-    world.create(stable(with_folder(2, "v1")));
-    let first = world.host_names();
-    world.apply(Command::RaiseLevel { level: SUPPORTED_VERSION });
-    world.crash();
-    let (names, instances) = (world.host_names(), world.slots());
-    assert!(names[0] != first[0] && names[1] == first[1], "the older agent selects the name");
-    world.agents = SUPPORTED_VERSION;
-    world.register(node, 4000, 8000);
-    assert_eq!((world.host_names(), world.slots()[&0].id), (names.clone(), instances[&0].id));
-    check_life(&mut world, &names);
-}
-
-#[test]
 fn instances_that_run_together_never_share_a_name() {
-    let mut world = World::current(2);
+    let mut world = World::with_nodes(2);
     world.create(stable(gated("db", 2, "v1")));
     let old = world.host_names();
     world.change(stable(gated("db", 2, "v2")), false);
@@ -97,7 +81,7 @@ fn instances_that_run_together_never_share_a_name() {
 #[test]
 fn only_a_stable_name_survives_a_crash_and_the_event_names_the_lost_files() {
     for is_stable in [false, true] {
-        let mut world = World::current(2);
+        let mut world = World::with_nodes(2);
         let id = world.create(Specification { stable_name: is_stable, ..with_folder(2, "v1") });
         let names = world.host_names();
         world.crash();

@@ -1,7 +1,7 @@
 //! Tests placement on ingress nodes, and the stop of instances with routes.
 
 use ring_planner::affected;
-use ring_state::{Command, IngressCommand, RowKey, SUPPORTED_VERSION};
+use ring_state::{Command, IngressCommand, RowKey};
 use ring_types::ingress::{RouteDefinition, RouteProtocol, RouteTls};
 use ring_types::{Goal, Port, Protocol, Span, Specification};
 
@@ -20,7 +20,7 @@ pub(crate) fn routed(spec: Specification) -> Specification {
 
 #[test]
 fn published_ports_of_the_ingress_avoid_its_nodes() {
-    let mut world = World::with_agents(1, SUPPORTED_VERSION);
+    let mut world = World::with_nodes(1);
     let node = world.state.nodes().next().unwrap().id;
     world.apply(Command::Ingress(IngressCommand::SetRole { node, enabled: true }));
     let db = world.create(routed(worker("db", 0)));
@@ -51,7 +51,7 @@ fn a_replaced_instance_with_routes_has_a_shutdown_delay() {
     let defaults = [worker("db", 1), gated("db", 1, "old")].map(|spec| (spec, Span::seconds(2)));
     for (spec, expected) in defaults.into_iter().chain([Span::ZERO, Span::seconds(30)].map(with_delay)) {
         let spec = routed(spec);
-        let (mut world, mut delays) = (World::with_agents(2, SUPPORTED_VERSION), Vec::new());
+        let (mut world, mut delays) = (World::with_nodes(2), Vec::new());
         for image in ["old", "new"] {
             world.create(Specification { image: image.into(), ..spec.clone() });
             for _ in 0..10 {

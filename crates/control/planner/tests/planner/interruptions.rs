@@ -3,7 +3,7 @@
 use ring_state::{Command, InstanceReport, NodeUpdate};
 use ring_types::{
     DeploymentStatus, ExitOutcome, ExitStatus, InstanceId, InstanceState, Interruption, NodeId, NodeStatus, Port, Protocol,
-    RestartOn, Span, Specification,
+    Reason, RestartOn, Span, Specification,
 };
 
 use crate::world::{World, job, worker};
@@ -42,11 +42,11 @@ fn an_interrupted_job_fails_with_its_real_exit_code() {
         (Interruption::EngineRestart, "engine_restarted", "container engine"),
         (Interruption::Signal, "interrupted", "outside of ring"),
     ] {
-        let mut world = World::with_agents(1, ring_state::SUPPORTED_VERSION);
+        let mut world = World::with_nodes(1);
         let (id, instance) = start(&mut world, job("migrate"));
         interrupt(&mut world, instance, ExitOutcome::Code(0), cause);
         let job = world.deployment(id);
-        assert_eq!((job.status, job.reason.as_str()), (DeploymentStatus::Failed, reason));
+        assert_eq!((job.status, Reason::word(job.reason)), (DeploymentStatus::Failed, reason));
         assert_eq!(job.exit.as_ref().and_then(ExitStatus::code), Some(0));
         assert!(job.message.contains(words), "{}", job.message);
     }
@@ -54,7 +54,7 @@ fn an_interrupted_job_fails_with_its_real_exit_code() {
 
 #[test]
 fn an_interrupted_job_uses_a_retry() {
-    let mut world = World::with_agents(1, ring_state::SUPPORTED_VERSION);
+    let mut world = World::with_nodes(1);
     let (id, instance) = start(&mut world, Specification { retries: 1, ..job("backup") });
     interrupt(&mut world, instance, ExitOutcome::Code(0), Interruption::HostShutdown);
     world.advance(Span::seconds(60));
@@ -65,7 +65,7 @@ fn an_interrupted_job_uses_a_retry() {
 #[test]
 fn a_stop_of_host_or_engine_neither_finishes_nor_crashes_a_worker() {
     for cause in [Interruption::HostShutdown, Interruption::EngineRestart] {
-        let mut world = World::with_agents(1, ring_state::SUPPORTED_VERSION);
+        let mut world = World::with_nodes(1);
         let (id, instance) = start(&mut world, Specification { restart_on: RestartOn::Never, ..worker("w", 1) });
         interrupt(&mut world, instance, ExitOutcome::Code(0), cause);
         assert_eq!((world.live(id).len(), world.deployment(id).restart_count), (1, 0));
@@ -75,11 +75,11 @@ fn a_stop_of_host_or_engine_neither_finishes_nor_crashes_a_worker() {
 #[test]
 fn the_message_tells_a_full_host_from_an_exceeded_limit() {
     for spec in [job("j"), worker("w", 1), Specification { restart_on: RestartOn::Never, ..worker("w", 1) }] {
-        let mut world = World::with_agents(1, ring_state::SUPPORTED_VERSION);
+        let mut world = World::with_nodes(1);
         let (id, instance) = start(&mut world, spec);
         interrupt(&mut world, instance, OOM, Interruption::HostMemory);
         let ended = world.deployment(id);
-        assert_eq!(ended.reason, "oom_killed");
+        assert_eq!(ended.reason, Some(Reason::OomKilled));
         assert!(ended.message.contains("its host ran out of memory") && !ended.message.contains("raise"), "{}", ended.message);
     }
 }

@@ -1,8 +1,8 @@
 //! Tests jobs.
 
 use ring_types::{
-    Condition, DeploymentStatus, EnvValue, ExitOutcome, Goal, InstanceState, KeyId, NodeStatus, OnNodeLoss, SecretId, Span,
-    StartFailure,
+    Condition, DeploymentStatus, EnvValue, ExitOutcome, Goal, InstanceState, KeyId, NodeStatus, OnNodeLoss, Reason, SecretId,
+    Span, StartFailure,
 };
 
 use crate::world::{World, creates, job, name, worker};
@@ -19,7 +19,7 @@ fn a_job_runs_once_and_its_exit_status_is_recorded() {
     world.end(instance, ExitOutcome::Code(7));
     world.settle();
     let done = world.deployment(id);
-    assert_eq!((done.status, done.reason.as_str()), (DeploymentStatus::Failed, "exit_code"));
+    assert_eq!((done.status, Reason::word(done.reason)), (DeploymentStatus::Failed, "exit_code"));
     assert_eq!(done.exit.as_ref().and_then(ring_types::ExitStatus::code), Some(7));
     assert!(done.message.contains("code 7"), "{}", done.message);
     world.advance(Span::seconds(100_000));
@@ -45,7 +45,7 @@ fn the_exit_status_determines_the_reason() {
         world.end(instance, outcome);
         world.settle();
         let done = world.deployment(id);
-        assert_eq!((done.status, done.reason.as_str()), (status, reason));
+        assert_eq!((done.status, Reason::word(done.reason)), (status, reason));
     }
 }
 
@@ -60,7 +60,7 @@ fn a_failed_start_is_retried_after_backoff() {
         world.fail_start(instance, StartFailure::ImageNotFound);
         let plan = world.settle();
         let shown = world.deployment(id);
-        assert_eq!((shown.status, shown.reason.as_str()), (DeploymentStatus::ImagePullBackOff, "image_not_found"));
+        assert_eq!((shown.status, Reason::word(shown.reason)), (DeploymentStatus::ImagePullBackOff, "image_not_found"));
         assert_eq!(shown.conditions, [Condition::BackingOff]);
         let wake = plan.wake_at.unwrap();
         pauses.push(wake.since(world.now).0);
@@ -95,7 +95,7 @@ fn each_failed_step_has_a_status_of_its_own() {
             world.fail_start(instance, cause);
             world.settle();
             let shown = world.deployment(id);
-            assert_eq!((shown.status, shown.reason.as_str()), (status, cause.as_str()));
+            assert_eq!((shown.status, Reason::word(shown.reason)), (status, cause.as_str()));
             assert!(shown.message.starts_with("simulated failure; "), "{}", shown.message);
         }
     }
@@ -133,7 +133,7 @@ fn a_lost_node_fails_a_job_and_a_late_report_corrects_it() {
     world.set_node(instance.node, NodeStatus::Lost);
     world.settle();
     let shown = world.deployment(id);
-    assert_eq!((shown.status, shown.reason.as_str()), (DeploymentStatus::Failed, "node_lost"));
+    assert_eq!((shown.status, Reason::word(shown.reason)), (DeploymentStatus::Failed, "node_lost"));
     assert_eq!(shown.exit.as_ref().and_then(ring_types::ExitStatus::code), None);
     world.register(instance.node, 4000, 8000);
     world.settle();
@@ -141,7 +141,7 @@ fn a_lost_node_fails_a_job_and_a_late_report_corrects_it() {
     world.end(instance.id, ExitOutcome::Code(0));
     world.settle();
     let shown = world.deployment(id);
-    assert_eq!((shown.status, shown.reason.as_str()), (DeploymentStatus::Completed, ""));
+    assert_eq!((shown.status, Reason::word(shown.reason)), (DeploymentStatus::Completed, ""));
     assert_eq!(world.instances(id).len(), 1);
 }
 
@@ -192,7 +192,7 @@ fn a_job_that_may_have_run_is_never_recreated() {
         world.advance(Span::seconds(1000));
         world.settle();
         assert_eq!(world.instances(id).len(), 1);
-        assert_eq!(world.deployment(id).reason, "node_lost");
+        assert_eq!(world.deployment(id).reason, Some(Reason::NodeLost));
     }
 }
 
@@ -225,7 +225,7 @@ fn a_removed_node_ends_a_job_with_an_unknown_exit() {
     world.apply(ring_state::Command::RemoveNode { node });
     world.settle();
     let shown = world.deployment(id);
-    assert_eq!((shown.status, shown.reason.as_str()), (DeploymentStatus::Failed, "node_removed"));
+    assert_eq!((shown.status, Reason::word(shown.reason)), (DeploymentStatus::Failed, "node_removed"));
     world.delete(id);
     world.settle();
     assert!(world.state.deployment(id).is_none());
@@ -277,7 +277,7 @@ fn a_successor_waits_until_the_job_has_stopped() {
     let new = world.create(job("j"));
     world.settle();
     assert!(world.live(new).is_empty(), "the first instance still runs");
-    assert_eq!(world.deployment(new).reason, "replacing");
+    assert_eq!(world.deployment(new).reason, Some(Reason::Replacing));
     world.end(first, ExitOutcome::Code(0));
     world.settle();
     assert_eq!(world.live(new).len(), 1);

@@ -15,7 +15,7 @@ fn batch(namespace: &str, cpu: u64) -> Specification {
 }
 
 fn one_node(cpu: u64) -> (World, NodeId) {
-    let mut world = World::of_release(ring_state::SUPPORTED_VERSION);
+    let mut world = World::new();
     let node = world.node("n", cpu, 1 << 30, &[]);
     (world, node)
 }

@@ -86,7 +86,7 @@ fn an_upload_without_a_source_is_no_data() {
 #[test]
 fn replicas_share_a_volume_on_its_node_but_versions_do_not() {
     let volumes = vec![MountSpec { shared: true, ..mount(VolumeKind::Volume, "media") }];
-    let mut world = World::current(3);
+    let mut world = World::with_nodes(3);
     for image in ["v1", "v2"] {
         world.deploy(Specification { volumes: volumes.clone(), ..gated("db", 3, image) }).unwrap();
         for _ in 0..8 {
@@ -103,7 +103,7 @@ fn replicas_share_a_volume_on_its_node_but_versions_do_not() {
 #[test]
 fn an_instance_that_was_prepared_with_another_volume_is_prepared_again() {
     for replicas in [1, 2] {
-        let mut world = World::current(3);
+        let mut world = World::with_nodes(3);
         world.create(keeping(replicas, "volume1"));
         world.run_for(5);
         let data = world.data();

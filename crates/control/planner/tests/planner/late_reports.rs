@@ -28,7 +28,7 @@ fn claimed(world: &mut World, spec: &Specification) -> [Arc<Instance>; 2] {
 #[test]
 fn a_surplus_instance_does_not_replace_the_data_of_a_lower_slot() {
     for spec in [with_folder(2, "v1"), gated("db", 2, "volume")] {
-        let mut world = World::current(3);
+        let mut world = World::with_nodes(3);
         let [first, late] = claimed(&mut world, &spec);
         report_start(&mut world, &first);
         let data = world.data();
@@ -46,7 +46,7 @@ fn a_surplus_instance_does_not_replace_the_data_of_a_lower_slot() {
 
 #[test]
 fn an_instance_that_moved_without_its_data_takes_the_slot_of_an_outdated_home() {
-    let mut world = World::current(3);
+    let mut world = World::with_nodes(3);
     world.create(with_folder(1, "v1"));
     world.run_for(5);
     let former = world.slots()[&0].node;
@@ -63,7 +63,7 @@ fn an_instance_that_moved_without_its_data_takes_the_slot_of_an_outdated_home() 
 
 #[test]
 fn a_version_and_its_restart_create_one_volume_after_the_deletion_of_their_parent() {
-    let mut world = World::current(3);
+    let mut world = World::with_nodes(3);
     let parent = world.create(gated("db", 1, "volume1"));
     world.run_for(5);
     world.change(gated("db", 1, "volume2"), false);

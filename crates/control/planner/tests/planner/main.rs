@@ -36,6 +36,7 @@ mod node_support;
 mod nodes;
 mod outdated;
 mod parallel;
+mod paused_nodes;
 mod placement;
 mod plans;
 mod previews;

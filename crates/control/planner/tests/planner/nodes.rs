@@ -50,7 +50,6 @@ fn a_node_without_heartbeats_becomes_unreachable_then_lost() {
 fn the_leases_of_a_large_cluster_include_the_pause_between_heartbeats() {
     for (count, lease) in [(500, 5000), (501, 6000)] {
         let mut world = World::with_nodes(count);
-        world.apply(Command::RaiseLevel { level: ring_state::SUPPORTED_VERSION });
         let contacts = heartbeats(&world, world.state.nodes().map(|n| n.id), world.now);
         let mut has_changes = |after| {
             !check_leases(&world.state, &contacts, &mut world.suppression, world.now, world.now + Span(after), &OPTIONS)
@@ -66,7 +65,6 @@ fn the_leases_of_a_large_cluster_include_the_pause_between_heartbeats() {
 fn a_newly_registered_node_gets_the_full_grace_period() {
     use NodeStatus::{Lost, Ready, Unreachable};
     let mut world = World::with_nodes(3);
-    world.apply(Command::RaiseLevel { level: ring_state::SUPPORTED_VERSION });
     let nodes: Vec<_> = world.state.nodes().map(|n| n.id).collect();
     let since = world.now;
     world.advance(Span(300_000));

@@ -1,8 +1,8 @@
 //! Tests parallel jobs.
 
-use ring_state::{Command, DeploymentChange, Reply, SUPPORTED_VERSION, State};
+use ring_state::{Command, DeploymentChange, Reply, State};
 use ring_types::{
-    DataFormat, DeploymentId, DeploymentStatus, ExitOutcome, ExitStatus, NodeStatus, Parallel, Span, Specification, StartFailure,
+    DeploymentId, DeploymentStatus, ExitOutcome, ExitStatus, NodeStatus, Parallel, Reason, Span, Specification, StartFailure,
 };
 
 use crate::world::{World, job};
@@ -12,7 +12,7 @@ fn spec(completions: u32, parallelism: u32, max_failed: Option<u32>) -> Specific
 }
 
 fn create(spec: Specification) -> (World, DeploymentId) {
-    let mut world = World::with_agents(2, SUPPORTED_VERSION);
+    let mut world = World::with_nodes(2);
     let id = world.create(spec);
     (world, id)
 }
@@ -53,7 +53,7 @@ fn a_rerun_repeats_only_indexes_that_did_not_complete() {
     assert!(world.restart_or_rollback(id, Command::RerunFailed).unwrap_err().to_string().contains("has not ended"));
     assert_eq!(run_to_end(&mut world, id, |index, _| if index % 3 == 1 { 6 + index as i32 } else { 0 }), [0, 1, 2, 3, 4, 5]);
     let job = world.deployment(id);
-    assert_eq!((job.reason.as_str(), job.exit.as_ref().and_then(ExitStatus::code)), ("max_failed", Some(7)));
+    assert_eq!((Reason::word(job.reason), job.exit.as_ref().and_then(ExitStatus::code)), ("max_failed", Some(7)));
     assert_eq!(job.message, "2 of 10 indexes failed, which exceeds max_failed, so 4 did not start; index 1: exited with code 7");
     let id = world.restart_or_rollback(id, Command::RerunFailed).unwrap().id;
     assert_eq!(run_to_end(&mut world, id, |index, _| i32::from(index == 8)), [1, 4, 6, 7, 8, 9]);
@@ -96,7 +96,7 @@ fn a_lost_index_fails_until_its_node_reports_the_result() {
     let lost = world.live(id).remove(0);
     world.set_node(lost.node, NodeStatus::Lost);
     assert_eq!(run_to_end(&mut world, id, |_, _| 0), [1, 2]);
-    assert_eq!(world.deployment(id).reason, "node_lost");
+    assert_eq!(world.deployment(id).reason, Some(Reason::NodeLost));
     world.register(lost.node, 4000, 8000);
     world.end(lost.id, ExitOutcome::Code(0));
     world.settle();
@@ -135,8 +135,4 @@ fn a_changed_parallelism_keeps_the_results_of_the_indexes() {
     world.run_agents();
     assert_eq!(run_to_end(&mut world, id, |_, _| 0), [5, 6, 7]);
     assert_eq!(world.change(spec(9, 3, None), false).outcome, DeploymentChange::Replaced(id));
-
-    let mut older = World::of_release(DataFormat(4));
-    let id = older.create(spec(8, 1, None));
-    assert_eq!(older.change(spec(8, 4, None), false).outcome, DeploymentChange::Replaced(id));
 }

@@ -1,7 +1,7 @@
 //! Tests placement.
 
 use ring_state::{Command, NodeUpdate, RejectionReason};
-use ring_types::{Condition, DeploymentStatus, NetworkMode, NodeStatus, Port, Protocol, Specification, Spread};
+use ring_types::{Condition, DeploymentStatus, NetworkMode, NodeStatus, Port, Protocol, Reason, Specification, Spread};
 
 use crate::world::{World, job, name, needs, worker};
 
@@ -53,7 +53,7 @@ fn a_busy_node_is_distinguished_from_a_small_node() {
     world.settle();
     assert_eq!(world.deployment(waits).status, DeploymentStatus::Pending);
     assert_eq!(reasons(&world, waits), [(RejectionReason::Cpu(1000), 2)]);
-    assert_eq!(world.deployment(never).reason, "insufficient_resources");
+    assert_eq!(world.deployment(never).reason, Some(Reason::InsufficientResources));
     assert!(world.deployment(never).message.contains("insufficient"), "{}", world.deployment(never).message);
     for instance in world.live(busy) {
         world.run(instance.id);

@@ -23,7 +23,7 @@ struct Watched {
 
 impl Watched {
     fn new() -> (Self, DeploymentId) {
-        let mut world = World::current(2);
+        let mut world = World::with_nodes(2);
         let mut web = worker("web", 1);
         web.restart.max = RestartPolicy::UNLIMITED;
         let (id, tracker) = (world.create(web), Tracker::new(Pace::default(), world.now));
@@ -189,7 +189,7 @@ fn a_subject_with_many_events_displaces_only_its_own_and_old_ones_expire() {
 
 #[test]
 fn a_route_without_responses_fails_and_errors_of_an_ended_outage_do_not() {
-    let mut world = World::current(2);
+    let mut world = World::with_nodes(2);
     let site =
         RouteDefinition { host: "shop.example.com".to_owned(), port: 80, tls: RouteTls::Off, ..RouteDefinition::default() };
     let id = world.create(Specification { routes: vec![site], ..worker("web", 1) });
@@ -252,7 +252,7 @@ fn a_route_without_responses_fails_and_errors_of_an_ended_outage_do_not() {
 
 #[test]
 fn an_update_that_crashes_is_listed_while_the_previous_version_serves() {
-    let mut world = World::current(2);
+    let mut world = World::with_nodes(2);
     let old = world.create(crate::world::gated("web", 1, "v1"));
     crate::releases::run(&mut world, 20);
     let new = world.change(crate::world::gated("web", 1, "v2"), false).id;
@@ -275,7 +275,7 @@ fn an_update_that_crashes_is_listed_while_the_previous_version_serves() {
 
 #[test]
 fn a_server_that_exits_with_0_is_down_but_a_worker_without_clients_is_done() {
-    let mut world = World::current(2);
+    let mut world = World::with_nodes(2);
     let site =
         RouteDefinition { host: "shop.example.com".to_owned(), port: 80, tls: RouteTls::Off, ..RouteDefinition::default() };
     for (own, routes) in [("web", vec![site]), ("setup", Vec::new())] {
@@ -296,7 +296,7 @@ fn a_server_that_exits_with_0_is_down_but_a_worker_without_clients_is_done() {
 
 #[test]
 fn a_run_that_hangs_is_a_problem_after_an_hour() {
-    let mut world = World::current(2);
+    let mut world = World::with_nodes(2);
     world.create(Specification {
         schedule: Some(Schedule { catch_up: Span::seconds(600), ..Schedule::new("* * * * *") }),
         ..job("report")
@@ -342,7 +342,7 @@ fn a_subject_that_is_gone_has_not_recovered() {
 }
 
 fn with_site() -> (World, DeploymentId) {
-    let mut world = World::current(2);
+    let mut world = World::with_nodes(2);
     let site =
         RouteDefinition { host: "shop.example.com".to_owned(), port: 80, tls: RouteTls::Off, ..RouteDefinition::default() };
     let id = world.create(Specification { routes: vec![site], ..worker("web", 1) });

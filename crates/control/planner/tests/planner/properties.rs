@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 use ring_state::{Command, Usage};
 use ring_types::{
-    CheckAction, CheckSpec, DataFormat, DependencySpec, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceId,
-    InstanceState, Kind, NodeId, NodeStatus, OnNodeLoss, Prerequisite, Span, Specification, StartFailure, UnknownExit,
+    CheckAction, CheckSpec, DependencySpec, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceId, InstanceState, Kind,
+    NodeId, NodeStatus, OnNodeLoss, Prerequisite, Reason, Span, Specification, StartFailure, UnknownExit,
 };
 
 use crate::world::{World, check, job, needs, worker};
@@ -259,8 +259,8 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 256, ..ProptestConfig::default() })]
 
     #[test]
-    fn invariants_hold_for_any_event_sequence(steps in steps(), agents in 3u32..5) {
-        let mut world = World::with_agents(2, DataFormat(agents));
+    fn invariants_hold_for_any_event_sequence(steps in steps()) {
+        let mut world = World::with_nodes(2);
         let mut history = History::default();
         for step in &steps {
             apply_step(&mut world, step);
@@ -272,8 +272,8 @@ proptest! {
 
     /// If all nodes work, all jobs end, all workers run, and deleted deployments disappear.
     #[test]
-    fn every_deployment_recovers(steps in steps(), agents in 3u32..5) {
-        let mut world = World::with_agents(2, DataFormat(agents));
+    fn every_deployment_recovers(steps in steps()) {
+        let mut world = World::with_nodes(2);
         let mut history = History::default();
         steps.iter().for_each(|step| apply_step(&mut world, step));
         for id in nodes(&world) {
@@ -291,7 +291,7 @@ proptest! {
             prop_assert!(!deployment.deleting, "the deleted deployment still exists: {deployment:?}");
             let waits = deployment.placement_failure.is_some();
             let waits = waits || deployment.conditions.contains(&ring_types::Condition::Waiting);
-            let stopped = deployment.reason == "stopped_by_check";
+            let stopped = deployment.reason == Some(Reason::StoppedByCheck);
             let runs = deployment.status == DeploymentStatus::Running && deployment.spec.kind == Kind::Worker;
             prop_assert!(waits || !deployment.is_rolling_out(), "{deployment:?}");
             prop_assert!(deployment.status.is_final() || runs || stopped || waits, "{deployment:?}");

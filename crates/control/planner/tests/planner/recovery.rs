@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ring_state::{Command, DeploymentChange as Done};
 use ring_types::{
-    DataFormat, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceId, RestartPolicy, Span, Specification, Timestamp,
+    DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceId, Reason, RestartPolicy, Span, Specification, Timestamp,
 };
 
 use crate::world::{World, gated, job, needs, worker};
@@ -113,7 +113,7 @@ fn an_apply_restarts_a_failed_worker() {
 /// A final status from an older release has no effect while instances run.
 #[test]
 fn a_running_worker_is_scaled_and_updated_in_any_status() {
-    let mut world = World::of_release(DataFormat(3));
+    let mut world = World::new();
     world.node("n0", 4000, 8000, &[]);
     let spec = |replicas, image: &str| Specification {
         restart: RestartPolicy { max: 1, ..RestartPolicy::default() },
@@ -124,13 +124,12 @@ fn a_running_worker_is_scaled_and_updated_in_any_status() {
         verdict: None,
         deployment: id,
         status: DeploymentStatus::CrashLoopBackOff,
-        reason: "exit_code".to_owned(),
+        reason: Some(Reason::ExitCode),
         message: String::new(),
         conditions: Vec::new(),
         exit: None,
     };
     world.apply(Command::Plan { actions: vec![status] });
-    world.apply(Command::RaiseLevel { level: ring_state::SUPPORTED_VERSION });
     let before: Vec<_> = world.live(id).iter().map(|i| i.id).collect();
     let scaled = world.change(spec(4, "v1"), false);
     assert_eq!((scaled.id, scaled.outcome), (id, Done::Scaled));
@@ -170,26 +169,12 @@ fn an_oversized_instance_is_placed_when_a_larger_node_joins() {
         let mut world = World::with_nodes(1);
         let id = world.create(spec.clone());
         world.settle();
-        assert_eq!(world.deployment(id).reason, "insufficient_resources", "{spec:?}");
+        assert_eq!(world.deployment(id).reason, Some(Reason::InsufficientResources), "{spec:?}");
         assert!(!world.deployment(id).status.is_final(), "clients must continue to wait");
         world.node("large", 16_000, 8000, &[]);
         world.settle();
         assert_eq!(world.live(id).len(), 1, "{spec:?}");
     }
-}
-
-/// Clients already know this status as the end of the job.
-#[test]
-fn a_job_failed_by_an_older_release_never_runs() {
-    let mut world = World::of_release(DataFormat(3));
-    world.node("small", 1000, 8000, &[]);
-    let id = world.create(needs(job("j"), 9000, 1));
-    world.settle();
-    assert_eq!(world.deployment(id).status, DeploymentStatus::InsufficientResources);
-    world.apply(Command::RaiseLevel { level: ring_state::SUPPORTED_VERSION });
-    world.node("large", 16_000, 8000, &[]);
-    world.settle();
-    assert!(world.live(id).is_empty());
 }
 
 #[test]
@@ -206,7 +191,7 @@ fn a_process_has_to_stay_alive_for_a_moment_to_count_as_running() {
     world.end(first, ExitOutcome::Code(1));
     world.settle();
     let shown = world.deployment(id);
-    assert_eq!((shown.status, shown.reason.as_str()), (DeploymentStatus::Creating, "exit_code"));
+    assert_eq!((shown.status, Reason::word(shown.reason)), (DeploymentStatus::Creating, "exit_code"));
     assert!(shown.message.starts_with("exited with code 1; restart 1 after 1s"), "{}", shown.message);
     come_back(&mut world, id, 1);
     assert_eq!(world.deployment(id).status, DeploymentStatus::Running);
@@ -218,11 +203,11 @@ fn a_worker_without_replicas_reports_it() {
     let id = world.create(patient(0));
     world.settle();
     let shown = world.deployment(id);
-    assert_eq!((shown.status, shown.reason.as_str()), (DeploymentStatus::Running, "scaled_to_zero"));
+    assert_eq!((shown.status, Reason::word(shown.reason)), (DeploymentStatus::Running, "scaled_to_zero"));
     assert!(shown.message.starts_with("scaled to zero"), "{}", shown.message);
     world.change(patient(1), false);
     world.settle();
-    assert_eq!(world.deployment(id).reason, "");
+    assert_eq!(world.deployment(id).reason, None);
 }
 
 #[test]

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use ring_planner::affected;
 use ring_state::{ApplyDeployment, Command, CreateVolume, RejectionReason, RowKey};
 use ring_types::{
-    Condition, ConfigId, DeploymentId, DeploymentStatus, Goal, KeyId, MountSpec, NodeId, NodeStatus, Permission, SecretId,
-    Specification, VolumeDriver, VolumeId, VolumeKind,
+    Condition, ConfigId, DeploymentId, DeploymentStatus, Goal, KeyId, MountSpec, NodeId, NodeStatus, Permission, Reason,
+    SecretId, Specification, VolumeDriver, VolumeId, VolumeKind,
 };
 
 use crate::world::{World, job, name, needs, worker};
@@ -144,7 +144,7 @@ fn a_missing_reference_is_reported_with_its_field_until_it_exists() {
         let id = world.apply_with_volumes(spec);
         world.settle();
         let shown = world.deployment(id);
-        assert_eq!((shown.status, shown.reason.as_str()), (DeploymentStatus::ConfigError, "config"), "{}", shown.message);
+        assert_eq!((shown.status, Reason::word(shown.reason)), (DeploymentStatus::ConfigError, "config"), "{}", shown.message);
         assert!(shown.message.starts_with(said), "{}\n{said}", shown.message);
         heal(&mut world);
         world.settle();

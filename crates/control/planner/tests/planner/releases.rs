@@ -10,7 +10,7 @@ use std::sync::Arc;
 use ring_planner::{IdSource, PlanTime, outdated_workers, plan_releases};
 use ring_state::{
     AbortRelease, ApplyConfig, ApplyDeployment, ApplyRelease, Command, Release, ReleaseCommand, ReleaseTarget, Reply,
-    RollbackRelease, SUPPORTED_VERSION,
+    RollbackRelease,
 };
 use ring_types::OnReleaseFailure::{self, Keep, Rollback};
 use ring_types::ReleaseStatus::{self, Aborted, Failed, Progressing, Succeeded, Superseded};
@@ -34,7 +34,7 @@ impl IdSource for Seed {
 }
 
 fn cluster() -> World {
-    World::with_agents(2, SUPPORTED_VERSION)
+    World::with_nodes(2)
 }
 
 fn shop() -> ReleaseTarget {
@@ -187,7 +187,7 @@ fn a_worker_that_exits_after_seconds_is_no_success() {
 
 #[test]
 fn a_job_that_never_starts_ends_the_release() {
-    let mut world = World::with_agents(0, SUPPORTED_VERSION);
+    let mut world = World::new();
     release(&mut world, Keep, &[migrate("1")]);
     wait(&mut world, DEADLINE);
     assert!(numbered(&world, 1).message.starts_with("job 'migrate' did not start within"));

@@ -1,19 +1,13 @@
 //! Tests updates that replace all instances at once. The new version is prepared first, and starts after the end of the old one.
 
 use ring_state::{Action, Command, DeploymentChange as Done, may_start};
-use ring_types::{
-    DataFormat, DeploymentId, DeploymentStatus, ExitOutcome, Goal, Port, Protocol, Span, Specification, StartFailure,
-};
+use ring_types::{DeploymentId, DeploymentStatus, ExitOutcome, Goal, Port, Protocol, Reason, Span, Specification, StartFailure};
 
 use crate::rollouts::{make_ready, remove_stopped, wanted};
-use crate::world::{DEADLINE, World, creates, gated, needs, worker};
+use crate::world::{DEADLINE, World, gated, needs, worker};
 
 fn version(replicas: u32, image: &str) -> Specification {
     Specification { image: image.to_owned(), ..worker("w", replicas) }
-}
-
-fn modern(nodes: u32) -> World {
-    World::with_agents(nodes, ring_state::SUPPORTED_VERSION)
 }
 
 fn running(world: &mut World, spec: Specification) -> DeploymentId {
@@ -37,7 +31,7 @@ fn serving(world: &World, id: DeploymentId) -> u32 {
 
 #[test]
 fn the_old_version_serves_until_the_new_one_is_prepared_and_ends_before_it_starts() {
-    let mut world = modern(2);
+    let mut world = World::with_nodes(2);
     let old = running(&mut world, version(3, "v1"));
     let new = world.change(version(3, "v2"), false);
     assert_eq!(new.outcome, Done::Updated(old));
@@ -72,7 +66,7 @@ fn the_old_version_serves_until_the_new_one_is_prepared_and_ends_before_it_start
 
 #[test]
 fn deleting_the_new_version_deletes_the_one_it_replaces_too() {
-    let mut world = modern(1);
+    let mut world = World::with_nodes(1);
     let old = running(&mut world, version(1, "v1"));
     let new = world.create(version(1, "v2"));
     world.apply(Command::DeleteDeployments { ids: vec![new] });
@@ -81,7 +75,7 @@ fn deleting_the_new_version_deletes_the_one_it_replaces_too() {
 
 #[test]
 fn a_failed_preparation_does_not_affect_the_old_version() {
-    let mut world = modern(1);
+    let mut world = World::with_nodes(1);
     let old = running(&mut world, version(2, "v1"));
     let new = world.create(version(2, "typo"));
     let begun = world.now;
@@ -99,14 +93,14 @@ fn a_failed_preparation_does_not_affect_the_old_version() {
     }
     assert!((8..40).contains(&tries), "{tries} starts with growing delays");
     let failed = world.deployment(new);
-    assert_eq!(failed.reason, "rollout_deadline");
+    assert_eq!(failed.reason, Some(Reason::RolloutDeadline));
     assert!(failed.message.contains("simulated failure"), "{}", failed.message);
     assert_eq!(world.change(version(2, "v1"), false).outcome, Done::Unchanged, "the name refers to the old version");
 }
 
 #[test]
 fn a_corrected_version_replaces_one_that_could_not_be_prepared() {
-    let mut world = modern(1);
+    let mut world = World::with_nodes(1);
     let old = running(&mut world, version(1, "v1"));
     let typo = world.create(version(1, "typo"));
     world.settle();
@@ -123,7 +117,7 @@ fn a_corrected_version_replaces_one_that_could_not_be_prepared() {
 
 #[test]
 fn a_crashing_version_is_rolled_back() {
-    let mut world = modern(1);
+    let mut world = World::with_nodes(1);
     let old = running(&mut world, version(2, "v1"));
     let new = world.create(Specification { restart: ring_types::RestartPolicy::default(), ..version(2, "v2") });
     world.settle();
@@ -152,7 +146,7 @@ fn a_crashing_version_is_rolled_back() {
 fn a_version_is_prepared_on_a_host_that_its_predecessor_fills() {
     let ports = vec![Port { published: 80, target: 80, host_ip: String::new(), protocol: Protocol::Tcp }];
     let large = |image: &str| Specification { ports: ports.clone(), ..needs(version(1, image), 3000, 6000) };
-    let mut world = modern(1);
+    let mut world = World::with_nodes(1);
     let old = running(&mut world, large("v1"));
     let other = world.create(needs(worker("other", 1), 1000, 1000));
     world.settle();
@@ -176,7 +170,7 @@ fn a_version_is_prepared_on_a_host_that_its_predecessor_fills() {
 
 #[test]
 fn a_prepared_instance_that_is_lost_brings_the_old_version_back() {
-    let mut world = modern(2);
+    let mut world = World::with_nodes(2);
     let old = running(&mut world, version(2, "v1"));
     let new = world.create(version(2, "v2"));
     world.settle();
@@ -192,7 +186,7 @@ fn a_prepared_instance_that_is_lost_brings_the_old_version_back() {
 
 #[test]
 fn the_state_rejects_plans_that_run_both_versions() {
-    let mut world = modern(1);
+    let mut world = World::with_nodes(1);
     let old = running(&mut world, version(1, "v1"));
     let new = world.create(version(1, "v2"));
     world.settle();
@@ -211,7 +205,7 @@ fn the_state_rejects_plans_that_run_both_versions() {
 
 #[test]
 fn deleting_the_old_version_meanwhile_lets_the_new_one_start() {
-    let mut world = modern(1);
+    let mut world = World::with_nodes(1);
     let old = running(&mut world, version(1, "v1"));
     let new = world.create(version(1, "v2"));
     world.settle();
@@ -223,20 +217,9 @@ fn deleting_the_old_version_meanwhile_lets_the_new_one_start() {
 }
 
 #[test]
-fn agents_that_cannot_hold_are_updated_as_before() {
-    let mut world = modern(1);
-    world.agents = DataFormat(3);
-    world.node("older", 4000, 8000, &[]);
-    let old = running(&mut world, version(1, "v1"));
-    assert_eq!(world.change(version(1, "v2"), false).outcome, Done::Replaced(old));
-    let plan = world.step();
-    assert_eq!(creates(&plan), 0, "the old version stops first");
-}
-
-#[test]
 fn forced_updates_and_restarts_of_exclusive_workers_prepare_first() {
     for force in [true, false] {
-        let mut world = modern(1);
+        let mut world = World::with_nodes(1);
         let exclusive = Specification { network: ring_types::NetworkMode::Host, ..version(1, "v1") };
         let old = running(&mut world, exclusive.clone());
         let outcome = if force {
@@ -259,7 +242,7 @@ fn a_rolling_update_prepares_an_instance_before_another_makes_room_for_it() {
         let ports = vec![Port { published: 80, target: 80, host_ip: String::new(), protocol: Protocol::Tcp }];
         Specification { ports, ..gated("w", 2, image) }
     };
-    let mut world = modern(2);
+    let mut world = World::with_nodes(2);
     let old = crate::rollouts::create_ready(&mut world, ported("v1"));
     let new = world.create(ported("v2"));
     for round in 1..=2 {

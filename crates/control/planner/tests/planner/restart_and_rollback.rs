@@ -1,7 +1,7 @@
 //! Tests restarts and rollbacks.
 
 use ring_state::{Command, DeploymentChange as Done, RefusalCode};
-use ring_types::{DataFormat, DeploymentStatus, EnvValue, ExitOutcome, Span, Specification};
+use ring_types::{DeploymentStatus, EnvValue, ExitOutcome, Span, Specification};
 
 use crate::rollouts::{create_ready, make_ready, remove_stopped, wanted};
 use crate::world::{World, gated, job, worker};
@@ -55,38 +55,32 @@ fn a_rollback_keeps_the_replicas_of_any_valid_specification() {
 
 #[test]
 fn a_rollback_after_a_failed_update_has_nothing_to_undo() {
-    for version in [DataFormat(4), ring_state::SUPPORTED_VERSION] {
-        let mut world = World::of_release(version);
-        world.node("n0", 4000, 8000, &[]);
-        world.create(gated("w", 1, "v1"));
-        let second = world.change(gated("w", 1, "v2"), true).id;
-        world.run_for(5);
-        let failed = world.create(gated("w", 1, "broken"));
-        world.run_for(125);
-        assert!(world.deployment(failed).has_failed_rollout());
-        if version > DataFormat(4) {
-            let refused = world.restart_or_rollback(second, Command::RollbackDeployment).unwrap_err().to_string();
-            assert!(refused.contains("has nothing to undo") && refused.contains(&failed.to_string()), "{refused}");
-            world.delete(failed);
-        }
-        let back = world.restart_or_rollback(second, Command::RollbackDeployment).unwrap();
-        assert_eq!(world.deployment(back.id).spec.image, "v1");
-    }
+    let mut world = World::new();
+    world.node("n0", 4000, 8000, &[]);
+    world.create(gated("w", 1, "v1"));
+    let second = world.change(gated("w", 1, "v2"), true).id;
+    world.run_for(5);
+    let failed = world.create(gated("w", 1, "broken"));
+    world.run_for(125);
+    assert!(world.deployment(failed).has_failed_rollout());
+    let refused = world.restart_or_rollback(second, Command::RollbackDeployment).unwrap_err().to_string();
+    assert!(refused.contains("has nothing to undo") && refused.contains(&failed.to_string()), "{refused}");
+    world.delete(failed);
+    let back = world.restart_or_rollback(second, Command::RollbackDeployment).unwrap();
+    assert_eq!(world.deployment(back.id).spec.image, "v1");
 }
 
 #[test]
 fn the_old_manifest_deletes_a_failed_update() {
-    for version in [DataFormat(4), ring_state::SUPPORTED_VERSION] {
-        let mut world = World::of_release(version);
-        world.node("n0", 4000, 8000, &[]);
-        let old = world.create(gated("w", 1, "v1"));
-        world.run_for(5);
-        let failed = world.create(gated("w", 1, "broken"));
-        world.run_for(125);
-        let reverted = world.change(gated("w", 1, "v1"), false);
-        assert_eq!((reverted.id, reverted.outcome), (old, Done::Unchanged));
-        assert_eq!(world.state.deployment(failed).is_some_and(|d| !d.deleting), version == DataFormat(4));
-    }
+    let mut world = World::new();
+    world.node("n0", 4000, 8000, &[]);
+    let old = world.create(gated("w", 1, "v1"));
+    world.run_for(5);
+    let failed = world.create(gated("w", 1, "broken"));
+    world.run_for(125);
+    let reverted = world.change(gated("w", 1, "v1"), false);
+    assert_eq!((reverted.id, reverted.outcome), (old, Done::Unchanged));
+    assert!(world.state.deployment(failed).is_none_or(|d| d.deleting));
 }
 
 #[test]
@@ -151,12 +145,6 @@ fn a_job_runs_again_when_it_has_ended() {
     assert_eq!(again.outcome, Done::Replaced(first));
     world.settle();
     assert_eq!(wanted(&world, again.id), 1);
-
-    let mut older = World::of_release(DataFormat(3));
-    let id = older.create(job("j"));
-    let refused = older.restart_or_rollback(id, Command::RestartDeployment).unwrap_err();
-    assert_eq!(refused.code, RefusalCode::Invalid);
-    assert!(refused.to_string().ends_with("apply it with force to run it again"), "{refused}");
 }
 
 #[test]

@@ -14,7 +14,7 @@ pub(crate) fn retain(world: &mut World, retention: Option<Span>) {
 }
 
 fn finished(spec: Specification) -> (World, DeploymentId) {
-    let mut world = World::current(1);
+    let mut world = World::with_nodes(1);
     world.put_volume("cache", None, None);
     let id = world.create(spec);
     retain(&mut world, Some(HOUR));

@@ -82,8 +82,7 @@ struct Rolling {
 impl Rolling {
     fn begin(replicas: u32, port: Option<u32>, update: Option<UpdatePolicy>) -> Self {
         let nodes = port.map_or(3, |spare| replicas + spare);
-        let needs_hold = update.is_some_and(|update| update.order == UpdateOrder::StopFirst);
-        let mut world = if needs_hold { World::current(nodes) } else { World::with_nodes(nodes) };
+        let mut world = World::with_nodes(nodes);
         let id = world.create(version(replicas, "v0", port, update));
         world.settle();
         world.run_all(id);

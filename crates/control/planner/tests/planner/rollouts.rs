@@ -2,8 +2,8 @@
 
 use ring_state::{Command, DeploymentChange as Done, RefusalCode};
 use ring_types::{
-    CheckAction, Condition, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceState, NetworkMode, NodeStatus, Span,
-    Specification, StartFailure,
+    CheckAction, Condition, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceState, NetworkMode, NodeStatus, Reason,
+    Span, Specification, StartFailure,
 };
 
 use crate::world::{DEADLINE, World, check, gated, worker};
@@ -182,7 +182,7 @@ fn a_child_that_is_not_ready_in_time_fails_and_its_parent_is_untouched() {
     world.now = wake;
     world.settle();
     let failed = world.deployment(new);
-    assert_eq!((failed.status, failed.reason.as_str()), (DeploymentStatus::Failed, "rollout_deadline"));
+    assert_eq!((failed.status, Reason::word(failed.reason)), (DeploymentStatus::Failed, "rollout_deadline"));
     assert!(failed.message.starts_with("0 of 3 ready, and no further instance became ready within 100s"), "{}", failed.message);
     remove_stopped(&mut world, new);
     assert_eq!(world.live(new).len(), 0);
@@ -249,14 +249,14 @@ fn a_child_in_a_crash_loop_fails_at_once() {
     world.end(world.live(new)[0].id, ExitOutcome::Code(127));
     world.settle();
     let failed = world.deployment(new);
-    assert_eq!((failed.status, failed.reason.as_str()), (DeploymentStatus::Failed, "crash_loop_back_off"));
+    assert_eq!((failed.status, Reason::word(failed.reason)), (DeploymentStatus::Failed, "crash_loop_back_off"));
     assert_eq!(wanted(&world, old), 2);
     let mut world = World::with_nodes(1);
     let old = create_ready(&mut world, gated("w", 1, "v1"));
     let new = world.create(Specification { ..crate::world::needs(gated("w", 1, "v2"), 9000, 1) });
     world.settle();
     let failed = world.deployment(new);
-    assert_eq!((failed.status, failed.reason.as_str()), (DeploymentStatus::Failed, "insufficient_resources"));
+    assert_eq!((failed.status, Reason::word(failed.reason)), (DeploymentStatus::Failed, "insufficient_resources"));
     assert_eq!(wanted(&world, old), 1);
 }
 
@@ -446,7 +446,7 @@ fn an_unavailable_image_is_retried_until_the_deadline() {
     world.advance(Span::seconds(200));
     world.settle();
     let failed = world.deployment(new);
-    assert_eq!((failed.status, failed.reason.as_str()), (DeploymentStatus::Failed, "rollout_deadline"));
+    assert_eq!((failed.status, Reason::word(failed.reason)), (DeploymentStatus::Failed, "rollout_deadline"));
     assert!(failed.message.contains("simulated failure"), "{}", failed.message);
     assert_eq!(wanted(&world, old), 1);
 }

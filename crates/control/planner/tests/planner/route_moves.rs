@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ring_planner::affected;
 use ring_state::{ApplyDeployment, Command, IngressCommand, Reply, RowKey};
 use ring_types::ingress::{IngressView, RouteDefinition};
-use ring_types::{DependencySpec, DeploymentId, Port, Prerequisite, Protocol, Span, Specification};
+use ring_types::{DependencySpec, DeploymentId, Port, Prerequisite, Protocol, Reason, Span, Specification};
 
 use crate::backups::bootstrap;
 use crate::releases::{BAD, pruning_release, run};
@@ -34,7 +34,7 @@ fn apply(world: &mut World, specs: &[Specification]) -> Vec<DeploymentId> {
 }
 
 fn cluster(specs: &[Specification]) -> World {
-    let mut world = World::current(1);
+    let mut world = World::with_nodes(1);
     bootstrap(&mut world);
     let node = world.state.nodes().next().unwrap().id;
     world.apply(Command::Ingress(IngressCommand::SetRole { node, enabled: true }));
@@ -117,7 +117,7 @@ fn the_deletion_of_the_recipient_keeps_the_route_and_wakes_the_update() {
     let woken = affected(&before, &[RowKey::Deployment(ids[1])], &world.state);
     assert!(woken.contains(&ids[0]));
     assert_eq!(watch(&mut world, 10, 1), ["old"]);
-    assert_eq!(world.deployment(ids[0]).reason, "route_not_moved");
+    assert_eq!(world.deployment(ids[0]).reason, Some(Reason::RouteNotMoved));
     apply(&mut world, &[gated("old", 1, "1")]);
     run(&mut world, 20);
     assert!(world.state.route_list().is_empty(), "a later apply can remove the route");

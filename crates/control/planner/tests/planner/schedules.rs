@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use ring_state::{Command, Deployment, EventKind, Reply, RunSchedule, limits};
 use ring_types::{
-    DeploymentId, DeploymentStatus, EnvValue, ExitOutcome, Goal, Overlap, Schedule, Span, Specification, StartFailure, Timestamp,
+    DeploymentId, DeploymentStatus, EnvValue, ExitOutcome, Goal, Overlap, Reason, Schedule, Span, Specification, StartFailure,
+    Timestamp,
 };
 
 use crate::affected::changed;
@@ -115,7 +116,7 @@ fn overlap_queue_starts_one_run_at_a_time_and_has_a_limit() {
     world.run_agents();
     assert!(changed(&mut world, |world| drop(world.step())).contains(&all[1].id));
     world.settle();
-    assert_eq!((world.live(all[1].id).len(), world.deployment(all[2].id).reason.as_str()), (1, "queued"));
+    assert_eq!((world.live(all[1].id).len(), world.deployment(all[2].id).reason), (1, Some(Reason::Queued)));
 }
 
 #[test]
@@ -130,7 +131,7 @@ fn a_replaced_run_ends_first_and_never_counts_as_completed() {
     world.end(instance.id, ExitOutcome::Code(0));
     world.settle();
     let old = world.deployment(old);
-    assert_eq!((old.status, old.reason.as_str(), old.exit.is_some()), (DeploymentStatus::Failed, "replaced", true));
+    assert_eq!((old.status, Reason::word(old.reason), old.exit.is_some()), (DeploymentStatus::Failed, "replaced", true));
     assert_eq!(world.live(new).len(), 1);
 }
 
@@ -189,7 +190,7 @@ fn a_corrected_version_replaces_runs_that_cannot_start() {
         world.advance(Span(1));
         world.create(Specification { image: "corrected".into(), ..spec(overlap) });
         assert_eq!(hours_at(&mut world, 3 * HOUR).last(), Some(&3));
-        assert_eq!(world.deployment(broken).reason, "replaced");
+        assert_eq!(world.deployment(broken).reason, Some(Reason::Replaced));
         assert_eq!(world.live(runs(&world).last().unwrap().id).len(), 1);
     }
 }

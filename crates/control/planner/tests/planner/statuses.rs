@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ring_types::{
-    CheckAction, DeploymentId, DeploymentStatus, EnvValue, ExitOutcome, InstanceState, Span, Specification, StartFailure,
+    CheckAction, DeploymentId, DeploymentStatus, EnvValue, ExitOutcome, InstanceState, Reason, Span, Specification, StartFailure,
 };
 
 use crate::world::{World, check, gated, job, needs, worker};
@@ -114,7 +114,7 @@ fn each_status_is_reached() {
             let shown = world.deployment(id);
             assert_eq!(shown.status, status, "{shown:?}");
             if !reason.is_empty() {
-                assert_eq!(shown.reason, reason);
+                assert_eq!(Reason::word(shown.reason), reason);
                 assert!(!shown.message.is_empty(), "{status} has no message");
             }
         }

@@ -1,7 +1,7 @@
 //! Tests stopped workers, and jobs that ring interrupts.
 
 use ring_state::{Command, Reply};
-use ring_types::{DeploymentId, DeploymentStatus, ExitOutcome, InstanceState, Span, Specification};
+use ring_types::{DeploymentId, DeploymentStatus, ExitOutcome, InstanceState, Reason, Span, Specification};
 
 use crate::data_world::with_folder;
 use crate::world::{World, job};
@@ -29,14 +29,14 @@ fn a_stopped_worker_keeps_its_output_and_starts_with_its_data() {
         |world| _ = world.change(with_folder(2, "v1"), false),
     ];
     for start in starts {
-        let mut world = World::current(3);
+        let mut world = World::with_nodes(3);
         let id = world.create(with_folder(2, "v1"));
         world.run_for(5);
         let data = world.data();
         world.apply(Command::StopDeployment { id });
         world.run_for(5);
         let states: Vec<_> = world.instances(id).iter().map(|i| i.state).collect();
-        assert_eq!((states, world.deployment(id).reason.as_str()), (vec![InstanceState::Exited; 2], "stopped"));
+        assert_eq!((states, Reason::word(world.deployment(id).reason)), (vec![InstanceState::Exited; 2], "stopped"));
         start(&mut world);
         world.run_for(5);
         let started = world.deployment(id);
@@ -46,12 +46,12 @@ fn a_stopped_worker_keeps_its_output_and_starts_with_its_data() {
 
 #[test]
 fn a_stopped_job_fails_with_its_real_exit_code_and_is_not_retried() {
-    let mut world = World::current(1);
+    let mut world = World::with_nodes(1);
     let id = running_job(&mut world, 2);
     world.apply(Command::StopDeployment { id });
     world.run_for(10);
     let job = world.deployment(id);
-    assert_eq!((job.status, job.reason.as_str()), (DeploymentStatus::Failed, "cancelled"));
+    assert_eq!((job.status, Reason::word(job.reason)), (DeploymentStatus::Failed, "cancelled"));
     assert_eq!((job.exit.as_ref().unwrap().code(), world.instances(id).len()), (Some(0), 1));
     let Reply::Refused(refusal) =
         world.apply(Command::StartDeployment { id, empty: false, slot: None, missing: Vec::new(), intact: Vec::new() })
@@ -64,14 +64,14 @@ fn a_stopped_job_fails_with_its_real_exit_code_and_is_not_retried() {
 #[test]
 fn a_drained_job_that_exits_with_zero_has_failed_and_uses_its_retries() {
     for retries in [0, 1] {
-        let mut world = World::current(2);
+        let mut world = World::with_nodes(2);
         let id = running_job(&mut world, retries);
         let first = world.live(id)[0].clone();
         world.drain_within(first.node, 0);
         world.run_for(5);
         let job = world.deployment(id);
         if retries == 0 {
-            assert_eq!((job.status, job.reason.as_str()), (DeploymentStatus::Failed, "drained"));
+            assert_eq!((job.status, Reason::word(job.reason)), (DeploymentStatus::Failed, "drained"));
             assert_eq!(job.exit.as_ref().unwrap().code(), Some(0));
         } else {
             assert_eq!((job.status, world.live(id)[0].attempt), (DeploymentStatus::Running, 2));
@@ -81,11 +81,14 @@ fn a_drained_job_that_exits_with_zero_has_failed_and_uses_its_retries() {
 
 #[test]
 fn a_job_that_stopped_on_disconnect_has_failed_with_any_exit_code() {
-    let mut world = World::current(1);
+    let mut world = World::with_nodes(1);
     let id = running_job(&mut world, 0);
     world.end_disconnected(world.live(id)[0].id, ExitOutcome::Code(0));
     world.settle();
-    assert_eq!((world.deployment(id).status, world.deployment(id).reason.as_str()), (DeploymentStatus::Failed, "disconnected"));
+    assert_eq!(
+        (world.deployment(id).status, Reason::word(world.deployment(id).reason)),
+        (DeploymentStatus::Failed, "disconnected")
+    );
 }
 
 #[test]
@@ -95,7 +98,7 @@ fn a_job_that_ended_before_the_stop_has_completed() {
         |world, id| world.drain_within(world.live(id)[0].node, 0),
     ];
     for stop in stops {
-        let mut world = World::current(1);
+        let mut world = World::with_nodes(1);
         let id = running_job(&mut world, 0);
         let (instance, ended_at) = (world.live(id)[0].id, world.now);
         world.advance(Span::seconds(3));

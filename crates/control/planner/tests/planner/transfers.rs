@@ -137,7 +137,7 @@ fn a_restore_keeps_the_former_volume_also_on_a_lost_node() {
 
 #[test]
 fn a_deployment_waits_for_the_import_of_its_volume() {
-    let mut world = World::current(2);
+    let mut world = World::with_nodes(2);
     let to = world.state.nodes().last().unwrap().id;
     let id = world.start_transfer("data", to, TransferWork::Import).unwrap();
     world.deploy(single(&["data"])).unwrap();
@@ -151,7 +151,7 @@ fn a_deployment_waits_for_the_import_of_its_volume() {
 #[test]
 fn a_failed_import_or_restore_causes_no_empty_start() {
     for (work, is_repeated) in [(TransferWork::Import, true), (TransferWork::Import, false), (restore("data"), true)] {
-        let mut world = World::current(2);
+        let mut world = World::with_nodes(2);
         let to = world.state.nodes().last().unwrap().id;
         let id = world.start_transfer("data", to, work).unwrap();
         world.deploy(single(&["data"])).unwrap();

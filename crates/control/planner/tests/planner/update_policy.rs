@@ -16,7 +16,7 @@ fn paced(spec: Specification, parallelism: UpdateParallelism, order: UpdateOrder
 }
 
 fn started(spec: Specification, nodes: u32) -> World {
-    let mut world = World::current(nodes);
+    let mut world = World::with_nodes(nodes);
     world.create(spec);
     world.run_for(5);
     world

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use ring_state::{ApplyDeployment, Cause, Command, DeploymentChange, InstanceReport, Phase, Reply};
 use ring_types::{
-    CheckAction, DataFormat, DependencySpec, DeploymentId, ExitOutcome, ExitStatus, Goal, Health, InstanceId, InstanceState,
-    Obstacle, Prerequisite, PullProgress, Span, Specification, StartFailure,
+    CheckAction, DependencySpec, DeploymentId, ExitOutcome, ExitStatus, Goal, Health, InstanceId, InstanceState, Obstacle,
+    Prerequisite, PullProgress, Span, Specification, StartFailure,
 };
 
 use crate::world::{DEADLINE, World, check, gated, job, needs, worker};
@@ -13,7 +13,7 @@ use crate::world::{DEADLINE, World, check, gated, job, needs, worker};
 const DONE: (Phase, Option<Cause>) = (Phase::Done, None);
 
 fn verdict(world: &World, id: DeploymentId) -> (Phase, Option<Cause>) {
-    let verdict = world.deployment(id).verdict().unwrap();
+    let verdict = world.deployment(id).verdict();
     (verdict.phase, verdict.cause)
 }
 
@@ -44,7 +44,7 @@ fn report_unproven(world: &mut World, id: InstanceId, ready: bool) {
 
 #[test]
 fn a_worker_without_checks_is_done_after_its_whole_window() {
-    let mut world = World::current(1);
+    let mut world = World::with_nodes(1);
     let id = world.create(worker("web", 1));
     assert_eq!(verdict(&world, id), (Phase::Progressing, None));
     world.settle();
@@ -60,7 +60,7 @@ fn a_worker_without_checks_is_done_after_its_whole_window() {
 #[test]
 fn a_crash_loop_is_never_done_and_does_not_replace_a_working_version() {
     for is_update in [false, true] {
-        let mut world = World::current(1);
+        let mut world = World::with_nodes(1);
         let old = is_update.then(|| started(&mut world, Specification { image: "good".to_owned(), ..worker("web", 1) }));
         let id = world.create(worker("web", 1));
         for _ in 0..150 {
@@ -83,7 +83,7 @@ fn the_old_version_serves_until_each_check_has_passed() {
     for is_gated in [false, true] {
         let checks = vec![check(is_gated, CheckAction::Restart), check(false, CheckAction::Restart)];
         let version = |image: &str| Specification { health_checks: checks.clone(), ..gated("web", 1, image) };
-        let mut world = World::current(2);
+        let mut world = World::with_nodes(2);
         let old = started(&mut world, version("v1"));
         world.pass_checks();
         let new = started(&mut world, version("v2"));
@@ -94,7 +94,7 @@ fn the_old_version_serves_until_each_check_has_passed() {
         assert_eq!(world.deployment(new).message, "health check 1 has not passed: refused");
         assert_eq!(world.live(old)[0].goal, Goal::Run);
         let deadline = world.deployment(new).created_at + DEADLINE + checks[0].start_period;
-        assert_eq!(world.deployment(new).verdict().unwrap().deadline, Some(deadline));
+        assert_eq!(world.deployment(new).verdict().deadline, Some(deadline));
 
         world.ready(instance);
         wait(&mut world, 5);
@@ -104,7 +104,7 @@ fn the_old_version_serves_until_each_check_has_passed() {
 
 #[test]
 fn a_plan_from_before_a_request_does_not_decide_its_result() {
-    let mut world = World::current(1);
+    let mut world = World::with_nodes(1);
     let id = started(&mut world, worker("web", 1));
     world.advance(Span::seconds(10));
     let late = world.plan_all();
@@ -112,12 +112,13 @@ fn a_plan_from_before_a_request_does_not_decide_its_result() {
     world.apply(Command::Plan { actions: late.actions });
     assert_eq!(verdict(&world, id), (Phase::Progressing, None));
     world.settle();
-    assert_eq!(world.deployment(id).verdict().map(|verdict| (verdict.phase, verdict.proven)), Some((Phase::Progressing, 1)));
+    let found = world.deployment(id).verdict();
+    assert_eq!((found.phase, found.proven), (Phase::Progressing, 1));
 }
 
 #[test]
 fn a_corrected_dependency_withdraws_the_failure_of_all_dependents() {
-    let mut world = World::current(1);
+    let mut world = World::with_nodes(1);
     let migrate = started(&mut world, job("migrate"));
     let fill = world.create(after(job("fill"), "migrate", Prerequisite::Completed));
     let web = world.create(after(worker("web", 1), "fill", Prerequisite::Completed));
@@ -144,7 +145,7 @@ fn obstacles_have_their_causes() {
         (after(job("a"), "absent", Prerequisite::Completed), Phase::NeedsUser, Cause::DependencyMissing),
         (worker("a", 0), Phase::Done, Cause::ScaledToZero),
     ] {
-        let mut world = World::current(1);
+        let mut world = World::with_nodes(1);
         let id = world.create(spec);
         world.settle();
         assert_eq!(verdict(&world, id), (phase, Some(cause)));
@@ -176,7 +177,7 @@ fn a_smoke_test_does_not_test_the_old_version_after_a_failed_update() {
 
 #[test]
 fn a_rerun_keeps_the_order_of_the_jobs() {
-    let mut world = World::current(1);
+    let mut world = World::with_nodes(1);
     let specs = [after(job("fill"), "migrate", Prerequisite::Completed), job("migrate")];
     for spec in &specs {
         world.create(spec.clone());
@@ -196,31 +197,16 @@ fn a_rerun_keeps_the_order_of_the_jobs() {
 
 #[test]
 fn a_replaced_job_runs_to_its_end_unless_the_apply_is_forced() {
-    for (level, force, continues) in [(6, false, true), (6, true, false), (5, false, false)] {
-        let mut world = World::of_release(DataFormat(level));
+    for (force, continues) in [(false, true), (true, false)] {
+        let mut world = World::new();
         world.node("n0", 4000, 8000, &[]);
         let first = started(&mut world, job("migrate"));
         let second = world.change(Specification { image: "v2".to_owned(), ..job("migrate") }, force).id;
         world.settle();
-        assert_eq!((world.live(first)[0].goal == Goal::Run, world.live(second).len()), (continues, 0), "{level} {force}");
+        assert_eq!((world.live(first)[0].goal == Goal::Run, world.live(second).len()), (continues, 0), "{force}");
         world.finish_jobs();
         assert_eq!(world.instances(second).len(), 1);
     }
-}
-
-#[test]
-fn a_job_that_has_ended_before_the_upgrade_keeps_its_row() {
-    let mut world = World::of_release(DataFormat(5));
-    world.node("n0", 4000, 8000, &[]);
-    let web = started(&mut world, worker("web", 1));
-    let done = started(&mut world, job("migrate"));
-    world.finish_jobs();
-    wait(&mut world, 10);
-    let before = world.deployment(done);
-    assert_eq!(world.deployment(web).verdict(), None);
-    world.apply(Command::RaiseLevel { level: DataFormat(6) });
-    world.settle();
-    assert_eq!((verdict(&world, web), world.deployment(done)), (DONE, before));
 }
 
 #[test]
@@ -265,7 +251,7 @@ fn the_obstacle_of_a_start_decides_and_only_older_agents_need_its_text() {
         (None, "restore it, or start with --empty", (Phase::NeedsUser, Some(Cause::DataMissing))),
     ];
     for (obstacle, message, expected) in cases {
-        let mut world = World::with_agents(1, DataFormat(6));
+        let mut world = World::with_nodes(1);
         let id = world.create(worker("db", 1));
         world.settle();
         let instance = world.live(id).remove(0);
@@ -285,7 +271,7 @@ fn the_obstacle_of_a_start_decides_and_only_older_agents_need_its_text() {
 
 #[test]
 fn a_pull_shows_its_progress_until_the_start() {
-    let mut world = World::with_agents(1, DataFormat(6));
+    let mut world = World::with_nodes(1);
     let id = world.create(worker("web", 1));
     world.settle();
     let instance = world.live(id)[0].id;

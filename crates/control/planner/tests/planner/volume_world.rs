@@ -27,7 +27,7 @@ pub(crate) fn assert_refused<T: std::fmt::Debug>(result: Result<T, String>, part
 
 impl World {
     pub(crate) fn running(spec: Specification, nodes: u32) -> Self {
-        let mut world = Self::current(nodes);
+        let mut world = Self::with_nodes(nodes);
         world.deploy(spec).unwrap();
         world.run_for(15);
         world

@@ -2,8 +2,8 @@
 
 use ring_state::Command;
 use ring_types::{
-    Condition, DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeStatus, OnNodeLoss, Span, Specification, StartFailure,
-    UnknownExit,
+    Condition, DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeStatus, OnNodeLoss, Reason, Span, Specification,
+    StartFailure, UnknownExit,
 };
 
 use crate::world::{World, creates, is_jittered, worker};
@@ -80,7 +80,10 @@ fn a_crashing_worker_restarts_with_backoff_then_fails() {
     let spread = |(n, pause): (usize, &u64)| is_jittered(Span(*pause), Span::seconds(1 << n));
     assert!(pauses.len() == 5 && pauses.iter().enumerate().all(spread), "{pauses:?}");
     let shown = world.deployment(id);
-    assert_eq!((shown.status, shown.reason.as_str(), shown.restart_count), (DeploymentStatus::CrashLoopBackOff, "exit_code", 5));
+    assert_eq!(
+        (shown.status, Reason::word(shown.reason), shown.restart_count),
+        (DeploymentStatus::CrashLoopBackOff, "exit_code", 5)
+    );
     world.advance(Span::seconds(100_000));
     world.settle();
     assert!(world.live(id).is_empty());
@@ -195,13 +198,13 @@ fn a_removed_node_cannot_return() {
             world.set_node(node, NodeStatus::Lost);
             world.settle();
             let shown = world.deployment(id);
-            assert_eq!((shown.status, shown.reason.as_str()), (DeploymentStatus::Failed, "node_lost"));
+            assert_eq!((shown.status, Reason::word(shown.reason)), (DeploymentStatus::Failed, "node_lost"));
             assert!(shown.message.contains("until the node returns"), "{}", shown.message);
         }
         world.apply(Command::RemoveNode { node });
         world.settle();
         let shown = world.deployment(id);
-        assert_eq!((shown.status, shown.reason.as_str()), (DeploymentStatus::Failed, "node_removed"), "{lost_first}");
+        assert_eq!((shown.status, Reason::word(shown.reason)), (DeploymentStatus::Failed, "node_removed"), "{lost_first}");
         assert_eq!(shown.message, "its node was removed from the cluster before it reported the result");
         assert!(world.live(id).is_empty());
     }

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use ring_planner::{IdSource, LossSuppression, Plan, PlanTime, plan};
 use ring_state::{
     Action, ApplyDeployment, Command, Deployment, DeploymentOutcome, EnrolNode, Entry, Instance, InstanceReport, NodeChange,
-    Refusal, ReplaceDeployment, Reply, SUPPORTED_VERSION, State,
+    Refusal, ReplaceDeployment, Reply, State,
 };
 use ring_types::{
-    CheckAction, CheckSpec, Cpu, DataFormat, DeploymentId, ExitOutcome, ExitStatus, FailingCheck, Goal, Health, InstanceId,
-    InstanceState, Kind, Memory, Name, NodeCapacity, NodeId, NodeInfo, NodeStatus, Probe, RequestId, Revision, RuntimeKind,
-    RuntimeReport, Span, Specification, StartFailure, StopCause, Timestamp,
+    CheckAction, CheckSpec, Cpu, DeploymentId, ExitOutcome, ExitStatus, FailingCheck, Goal, Health, InstanceId, InstanceState,
+    Kind, Memory, Name, NodeCapacity, NodeId, NodeInfo, NodeStatus, Probe, RequestId, Revision, RuntimeKind, RuntimeReport, Span,
+    Specification, StartFailure, StopCause, Timestamp,
 };
 use uuid::Uuid;
 
@@ -23,8 +23,6 @@ pub(crate) struct World {
     pub(crate) now: Timestamp,
     pub(crate) leading_since: Timestamp,
     pub(crate) suppression: LossSuppression,
-    /// The version of newly registered agents.
-    pub(crate) agents: DataFormat,
     ids: Ids,
     next_id: u128,
 }
@@ -83,39 +81,17 @@ pub(crate) fn needs(mut spec: Specification, cpu: u64, memory: u64) -> Specifica
 
 impl World {
     pub(crate) fn new() -> Self {
-        let mut world = Self::of_release(SUPPORTED_VERSION);
-        world.agents = DataFormat(3);
-        world
-    }
-
-    /// Creates a cluster with this version, and with agents of the same release.
-    pub(crate) fn of_release(level: DataFormat) -> Self {
         let (state, now, leading_since) = (State::default(), Timestamp(1_000_000), Timestamp(0));
-        let mut world = Self {
-            state,
-            now,
-            leading_since,
-            suppression: LossSuppression::default(),
-            agents: level,
-            ids: Ids::default(),
-            next_id: 1000,
-        };
-        world.apply(Command::RaiseLevel { level });
-        world
-    }
-
-    /// Creates a current cluster with nodes whose agents have this version.
-    pub(crate) fn with_agents(count: u32, agents: DataFormat) -> Self {
-        let mut world = Self { agents, ..Self::new() };
-        for n in 0..count {
-            world.node(&format!("n{n}"), 4000, 8000, &[]);
-        }
-        world
+        Self { state, now, leading_since, suppression: LossSuppression::default(), ids: Ids::default(), next_id: 1000 }
     }
 
     /// Creates a cluster with nodes `n0`, `n1` and so on. Each has 4 processors, 8000 bytes and Docker.
     pub(crate) fn with_nodes(count: u32) -> Self {
-        Self::with_agents(count, DataFormat(3))
+        let mut world = Self::new();
+        for n in 0..count {
+            world.node(&format!("n{n}"), 4000, 8000, &[]);
+        }
+        world
     }
 
     pub(crate) fn apply(&mut self, command: Command) -> Reply {
@@ -141,7 +117,7 @@ impl World {
         let runtimes = vec![RuntimeReport { kind: RuntimeKind::Docker, version: String::new(), problem: None }];
         let capacity = NodeCapacity { cpu: Cpu(cpu), memory: Memory(memory) };
         let boot = RequestId(self.new_uuid());
-        let info = NodeInfo { capacity, runtimes, level: self.agents, ..NodeInfo::default() };
+        let info = NodeInfo { capacity, runtimes, ..NodeInfo::default() };
         self.apply(Command::RegisterNode { node, boot, info });
     }
 

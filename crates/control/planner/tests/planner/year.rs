@@ -47,8 +47,8 @@ fn row_counts(state: &State) -> BTreeMap<Table, usize> {
 
 #[test]
 fn no_table_and_no_index_grows() {
-    let mut world = World::current(2);
-    let plan = AddressPlan { range: AddressPlan::EARLIER_RANGES[0], node_prefix: 22 };
+    let mut world = World::with_nodes(2);
+    let plan = AddressPlan { range: AddressPlan::DEFAULT_RANGES[0], node_prefix: 22 };
     world.apply(Command::ConfigureNetwork { enabled: true, plan: Some(plan) });
     world.create(Specification { schedule: Some(Schedule::new("*/30 * * * *")), ..job("backup") });
     retain(&mut world, Some(HOUR));

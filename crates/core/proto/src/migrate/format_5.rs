@@ -54,9 +54,7 @@ fn find_damage(entry: &Replayed<'_>, command: &TransferCommand, state: &mut Stat
     let Some(transfer) = entry.before.transfer(*id).filter(|_| message.contains(DAMAGE)) else { return };
     let mut damaged = Transfer::clone(transfer);
     damaged.progress.is_damage = true;
-    *state = entry.before.clone();
-    state.put_migrated(Row::Transfer(Arc::new(damaged)));
-    state.apply(entry.applied.revision, entry.entry);
+    entry.apply_again(state, |state| state.put_migrated(Row::Transfer(Arc::new(damaged))));
 }
 
 /// A worker whose replicas serve outside an update is done. The planner judges all others.

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use prost::Message;
-use ring_state::{Cause, Deployment, Instance, Phase, Release, Row, State, Table, Verdict, Volume};
+use ring_state::{Cause, Command, Deployment, Instance, Phase, Release, ReleaseCommand, Row, State, Table, Verdict, Volume};
 use ring_types::{
-    DataFormat, DeploymentStatus, ExitOutcome, ExitStatus, InstanceState, NodeId, Obstacle, Reason, Specification, StartFailure,
+    DataFormat, DeploymentStatus, ExitOutcome, ExitStatus, InstanceState, Name, NodeId, Obstacle, Reason, Specification,
+    StartFailure, Timestamp,
 };
 
 use super::steps::{Replayed, Step};
@@ -15,6 +16,8 @@ pub(super) const STEP: Step = Step { row, command, replayed, state };
 
 /// The label by which a command line made an unchanged job or service run again.
 const REPEATS: &str = "ring.repeats";
+/// The time at which a version got the values of its secrets. The current rules write this label too.
+const SECRETS_CHANGED: &str = "ring.secrets-changed";
 
 fn row(table: Table, bytes: Vec<u8>) -> Vec<u8> {
     if table != Table::Deployment {
@@ -42,8 +45,24 @@ fn drop_unknown(reason: &mut Option<String>) {
     reason.take_if(|word| word.parse::<Reason>().is_err());
 }
 
-/// Agents below format 4 stored volumes under namespace and name, and those below 6 gave each instance its own host name.
 fn replayed(entry: &Replayed<'_>, state: &mut State) {
+    if has_secrets(entry.command()) {
+        // The old rules added the missing pins in such an apply.
+        entry.apply_again(state, pin_secrets);
+    }
+    follow_old_agents(entry, state);
+}
+
+fn has_secrets(command: &Command) -> bool {
+    match command {
+        Command::Apply { secrets, .. } => !secrets.is_empty(),
+        Command::Release(release) => matches!(&**release, ReleaseCommand::Apply(request) if !request.secrets.is_empty()),
+        _ => false,
+    }
+}
+
+/// Agents below format 4 stored volumes under namespace and name, and those below 6 gave each instance its own host name.
+fn follow_old_agents(entry: &Replayed<'_>, state: &mut State) {
     let is_below = |node: NodeId, format| entry.agents.get(&node).is_some_and(|agent| *agent < DataFormat(format));
     for row in entry.written(state) {
         match row {
@@ -61,6 +80,7 @@ fn replayed(entry: &Replayed<'_>, state: &mut State) {
 fn state(state: &mut State) {
     judge_finished_jobs(state);
     find_obstacles(state);
+    pin_secrets(state);
     remove_repeats(state);
 }
 
@@ -101,6 +121,27 @@ fn obstacle_in(outcome: &ExitOutcome) -> Option<Obstacle> {
     } else {
         None
     }
+}
+
+/// A command line that stored the secrets before its apply wrote the label itself, so the version has no pins. An apply with the
+/// same values would take it for another version. It gets each value that has not changed since the time in its label.
+fn pin_secrets(state: &mut State) {
+    for old in state.deployments().filter(|one| lacks_pins(one)).cloned().collect::<Vec<_>>() {
+        let Ok(changed_at) = old.spec.labels[SECRETS_CHANGED].parse::<Timestamp>() else { continue };
+        let mut new = Deployment::clone(&old);
+        for name in old.spec.secret_refs() {
+            let secret = Name::new(name).ok().and_then(|name| state.secret_named(&old.spec.namespace, &name));
+            if let Some(secret) = secret.filter(|secret| secret.updated_at <= changed_at) {
+                new.membership.secrets.insert(name.to_owned(), secret.history.number);
+            }
+        }
+        state.put_migrated(Row::Deployment(Arc::new(new)));
+    }
+}
+
+/// The current rules give a version its label together with its pins.
+fn lacks_pins(version: &Deployment) -> bool {
+    version.spec.labels.contains_key(SECRETS_CHANGED) && version.membership.secrets.is_empty()
 }
 
 /// No manifest has the label, so its next apply would be a change.

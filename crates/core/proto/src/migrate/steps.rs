@@ -41,6 +41,13 @@ impl Replayed<'_> {
         self.entry.command.without_audit()
     }
 
+    /// Replaces the result by that of the same entry on a state that `prepare` has changed.
+    pub(super) fn apply_again(&self, state: &mut State, prepare: impl FnOnce(&mut State)) {
+        *state = self.before.clone();
+        prepare(state);
+        state.apply(self.applied.revision, self.entry);
+    }
+
     /// The rows that the entry has written.
     pub(super) fn written(&self, state: &State) -> Vec<Row> {
         self.applied.rows.iter().filter_map(|key| state.row(key)).collect()

@@ -10,7 +10,7 @@ use ring_state::{
 };
 use ring_types::{
     Condition, DataFormat, DeploymentStatus, Epoch, ExitOutcome, Goal, InstanceState, KeyId, MemberId, NodeInfo, NodeStatus,
-    Revision, SecurityLevel, Span, Specification, StartFailure, StopCause, UnknownExit, VolumeDriver,
+    Reason, Revision, SecurityLevel, Span, Specification, StartFailure, StopCause, UnknownExit, VolumeDriver,
 };
 
 use crate::object::{self, exit, failure, health, info, join_token, password, token};
@@ -58,7 +58,6 @@ fn deployments() -> Vec<Command> {
             api_address: "10.0.0.1:3030".to_owned(),
             admin: USER,
             admin_password_hash: "$argon2id$x".to_owned(),
-            level: DataFormat::FIRST,
         }),
         Command::Apply {
             namespaces: vec![name("shop"), name("tools")],
@@ -204,11 +203,6 @@ pub(crate) fn bootstrap_with_key() -> Command {
     bootstrap(|plain| Bootstrap { data_key_sealed: vec![6; 60], ..plain })
 }
 
-/// The creation of a cluster with a stored cluster version.
-pub(crate) fn bootstrap_at_level() -> Command {
-    bootstrap(|plain| Bootstrap { level: DataFormat(2), ..plain })
-}
-
 fn bootstrap(change: impl Fn(Bootstrap) -> Bootstrap) -> Command {
     let changed = |command| match command {
         Command::Bootstrap(bootstrap) => Some(Command::Bootstrap(change(bootstrap))),
@@ -225,7 +219,7 @@ pub(crate) fn cut_off() -> [(&'static str, Command); 5] {
     let apply = Command::apply_deployments(deployments);
     let (node, epoch, status) = (NODE, Epoch(5), NodeStatus::Lost);
     let change = NodeChange { node, epoch, status, held: false, silent_since: Some(AT) };
-    let info = NodeInfo { level: DataFormat(2), ..crate::object::info() };
+    let info = NodeInfo { format: DataFormat(2), ..crate::object::info() };
     let report = InstanceReport {
         started_at: Some(AT),
         exit: Some(crate::object::exit(ExitOutcome::Signal { signal: 15, oom_killed: false })),
@@ -353,7 +347,6 @@ fn nodes() -> Vec<Command> {
         Command::Rebalance(Rebalance { moves: vec![MigrationRequest { instance: INSTANCE, to: NODE }], within: Span(60_000) }),
         Command::Claim { node: NODE, epoch: Epoch(5), instances: vec![INSTANCE] },
         Command::Report { node: NODE, epoch: None, reports: reports() },
-        Command::RaiseLevel { level: DataFormat(2) },
     ]
 }
 
@@ -411,7 +404,7 @@ pub(crate) fn actions() -> Vec<Action> {
             verdict: None,
             deployment: DEPLOYMENT,
             status: DeploymentStatus::Failed,
-            reason: "exit_code".to_owned(),
+            reason: Some(Reason::ExitCode),
             message: "it ended with code 3".to_owned(),
             conditions: vec![Condition::NotPlaced],
             exit: Some(exit(ExitOutcome::Code(3))),
@@ -422,7 +415,7 @@ pub(crate) fn actions() -> Vec<Action> {
         Action::EndRollout {
             deployment: DEPLOYMENT,
             phase: RolloutPhase::Failed,
-            reason: "rollout_deadline".to_owned(),
+            reason: Some(Reason::RolloutDeadline),
             message: "1 of 3 were ready".to_owned(),
         },
         Action::ForgetDeployment { deployment: DEPLOYMENT },

@@ -1,5 +1,5 @@
-//! Tests that the stored format stays readable. The files contain the bytes of format 1, and each later release has to read them
-//! as the same values.
+//! Tests that the stored format stays readable. The files contain the bytes of the format that introduced each value, and each
+//! later release has to read them as the same values.
 //!
 //! `UPDATE_GOLDEN=1 cargo test -p ring-proto --test golden` writes the files again. Describe each change in `CHANGES.md`, and why
 //! stored data stays readable.
@@ -15,6 +15,7 @@ mod jobs;
 mod names;
 mod network;
 mod object;
+mod old_entries;
 mod pipelines;
 mod plain;
 mod problem;
@@ -79,10 +80,14 @@ fn check<T: PartialEq + Debug>(example: &str, value: &T, bytes: &[u8], decode: i
     if updating() {
         fs::write(file(example), &text).unwrap();
     }
-    let kept = fs::read_to_string(file(example)).unwrap_or_else(|e| panic!("{example}: {e}; write it with UPDATE_GOLDEN=1"));
-    let kept = hex::decode(kept.split_whitespace().collect::<String>()).unwrap();
+    let kept = read(example);
     assert_eq!(decode(&kept).as_ref(), Ok(value), "{example}: the kept bytes are read as something else");
     assert_eq!(hex::encode(kept), hex::encode(bytes), "{example}: written differently than before");
+}
+
+fn read(example: &str) -> Vec<u8> {
+    let text = fs::read_to_string(file(example)).unwrap_or_else(|e| panic!("{example}: {e}; write it with UPDATE_GOLDEN=1"));
+    hex::decode(text.split_whitespace().collect::<String>()).unwrap()
 }
 
 fn check_wire<T: Wire + PartialEq + Debug>(example: &str, value: &T) {
@@ -300,8 +305,7 @@ fn values_with_a_data_key_id_keep_their_bytes() {
 }
 
 #[test]
-fn versioned_features_keep_their_bytes() {
-    check_wire("bootstrap_at_level", &command::bootstrap_at_level());
+fn drains_and_lost_connections_keep_their_bytes() {
     check_wire("node_drained_until_return", &command::drained_until_return());
     let row = object::drained_until_return();
     check("node_until_return", &row, &encode_row(&row), |bytes| decode_row(row.key().table(), bytes));
@@ -314,7 +318,7 @@ fn versioned_features_keep_their_bytes() {
 }
 
 #[test]
-fn features_of_version_4_keep_their_bytes() {
+fn additions_of_format_4_keep_their_bytes() {
     for (example, command) in command::fourth_level() {
         check_wire(example, &command);
     }
@@ -401,6 +405,8 @@ fn examples_cover_all_kinds_and_files() {
         "secret_put_sealed",
         "bootstrap_with_key",
         "bootstrap_at_level",
+        "bootstrap_without_format",
+        "command_RaiseLevel",
         "node_drained_until_return",
         "node_until_return",
         "apply_stop_on_disconnect",

@@ -3,12 +3,17 @@
 use std::sync::Arc;
 
 use ring_state::{ClusterMeta, Command, Deployment, Instance, Namespace, Node, Row};
-use ring_types::network::{AddressPlan, NodeNetwork, NodeTunnel};
+use ring_types::network::{AddressPlan, Ipv4Net, NodeNetwork, NodeTunnel};
 use ring_types::{NodeInfo, Revision, RuntimeKind, Specification};
+use std::net::Ipv4Addr;
 
 use crate::{AT, name, object, spec};
 
-const PLAN: AddressPlan = AddressPlan { range: AddressPlan::EARLIER_RANGES[0], node_prefix: 22 };
+const fn range(second: u8) -> Ipv4Net {
+    Ipv4Net::new_assert(Ipv4Addr::new(10, second, 0, 0), 12)
+}
+
+const PLAN: AddressPlan = AddressPlan { range: range(160), node_prefix: 22 };
 
 pub(crate) fn commands() -> Vec<Command> {
     vec![
@@ -26,7 +31,7 @@ pub(crate) fn rows() -> [(&'static str, Row); 5] {
         problem: Some("nft is missing".into()),
         tunnel: Some(NodeTunnel { public_key: [7; 32], port: 3032, endpoints: vec![([192, 0, 2, 1], 3033).into()], mtu: 1420 }),
         runtimes: vec![RuntimeKind::Docker, RuntimeKind::Process],
-        host_networks: vec![AddressPlan::EARLIER_RANGES[1]],
+        host_networks: vec![range(48)],
         ..NodeNetwork::default()
     };
     let info = NodeInfo { network: Some(Box::new(network)), ..object::info() };

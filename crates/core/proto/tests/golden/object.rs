@@ -7,11 +7,11 @@ use ring_state::{
     Account, ApiToken, AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, CaPhase, CaRotation, Clock, ClusterMeta,
     Config, DataKey, Deployment, Drain, Event, EventKind, EventLevel, Explanation, FormatRow, Instance, JoinRole, JoinToken,
     Member, MemberState, Migration, Namespace, Node, PastRequest, PlacementFailure, PreviousVersion, RegistryPassword,
-    RejectedNodes, RejectionReason, Reply, Role, Rollout, RolloutPhase, Row, Scale, Secret, Volume,
+    RejectedNodes, RejectionReason, Reply, Role, Rollout, RolloutPhase, Row, Scale, Secret, Verdict, Volume,
 };
 use ring_types::{
     Condition, Cpu, DataFormat, DeploymentStatus, Epoch, ExitOutcome, ExitStatus, FailingCheck, Generation, Goal, Health,
-    InstanceState, KeyId, MemberId, Memory, NodeCapacity, NodeInfo, NodeStatus, Revision, RuntimeKind, RuntimeReport,
+    InstanceState, KeyId, MemberId, Memory, NodeCapacity, NodeInfo, NodeStatus, Reason, Revision, RuntimeKind, RuntimeReport,
     SecurityLevel, Span, StartFailure, StopCause, UnknownExit,
 };
 
@@ -191,7 +191,7 @@ pub(crate) fn rotations() -> Vec<Row> {
             nodes: vec![NODE],
             version,
         })),
-        Row::Level(FormatRow { level: DataFormat(2) }),
+        Row::Level(FormatRow { format: DataFormat(2) }),
         Row::DataKey(Arc::new(DataKey { id: KeyId(2), sealed: vec![6; 60], created_at, settled: true, version })),
     ]
 }
@@ -230,7 +230,7 @@ pub(crate) fn deployment() -> Deployment {
         created_at: AT,
         updated_at: LATER,
         status: DeploymentStatus::ImagePullBackOff,
-        reason: "image_pull".to_owned(),
+        reason: Some(Reason::ImagePull),
         message: "the registry does not answer".to_owned(),
         conditions: vec![Condition::NodeUnreachable, Condition::NotPlaced, Condition::BackingOff],
         restart_count: 2,
@@ -260,7 +260,7 @@ pub(crate) fn deployment() -> Deployment {
         restarted_digest: None,
         exact_image: false,
         membership: Default::default(),
-        verdict: None,
+        verdict: Verdict::default(),
         untested: false,
         skipped: None,
         host_suffixes: Default::default(),
@@ -358,9 +358,9 @@ pub(crate) fn node() -> Node {
 
 /// A node without heartbeats whose agent reported its version, and a deployment that no agent supports.
 pub(crate) fn cut_off() -> [(&'static str, Row); 2] {
-    let info = NodeInfo { level: DataFormat(2), ..info() };
+    let info = NodeInfo { format: DataFormat(2), ..info() };
     let node = Node { info, silent_since: Some(AT), ..node() };
-    let reasons = vec![RejectedNodes { reason: RejectionReason::AgentTooOld, nodes: 3 }];
+    let reasons = vec![RejectedNodes { reason: RejectionReason::OtherFormat, nodes: 3 }];
     let waits = Deployment { placement_failure: Some(PlacementFailure { missing: 1, reasons }), ..deployment() };
     [("node_silent_since", Row::Node(Arc::new(node))), ("deployment_agent_too_old", Row::Deployment(Arc::new(waits)))]
 }
@@ -421,7 +421,7 @@ pub(crate) fn info() -> NodeInfo {
         platform: "linux/x86_64".to_owned(),
         hostname: "n1.example".to_owned(),
         address: "10.0.0.9".to_owned(),
-        level: DataFormat::FIRST,
+        format: DataFormat(1),
         gpus: Vec::new(),
         network: None,
         disk_pressure: false,

@@ -14,7 +14,7 @@ pub(crate) const ID: TransferId = TransferId(REQUEST.0);
 const KEEP: Retention = Retention { last: 1, hourly: 2, daily: 3, weekly: 4, monthly: 5 };
 
 fn progress() -> TransferProgress {
-    TransferProgress { bytes: 7, total: 9, message: "waits".into(), is_damage: None }
+    TransferProgress { bytes: 7, total: 9, message: "waits".into(), is_damage: false }
 }
 
 fn plan() -> SnapshotPlan {

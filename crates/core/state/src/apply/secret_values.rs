@@ -13,8 +13,7 @@ use crate::{
     SecretValue, limits,
 };
 
-/// The time at which a version got its values. It makes a deployment with other values another version. A client that
-/// stores the secrets before the apply, because they do not fit into its request, writes the label itself.
+/// The time at which a version got its values. It makes a deployment with other values another version.
 const CHANGED_LABEL: &str = "ring.secrets-changed";
 
 /// A pin that no value has. Instances get the current value, and the next apply knows that they can have an older one.
@@ -37,36 +36,11 @@ impl Tx<'_> {
     ) -> Result<(AppliedValues, Vec<ApplyDeployment>), RefusalReason> {
         let mut values = AppliedValues::new();
         for secret in secrets {
-            self.pin_earlier_readers(secret, requests);
             let number = self.store_value(secret)?;
             values.entry(secret.namespace.clone()).or_default().insert(secret.name.to_string(), number);
         }
         let labelled = requests.iter().map(|request| self.with_label(request, &values)).collect();
         Ok((values, labelled))
-    }
-
-    /// Versions and releases whose secrets were stored before their apply have the label, but no pins. They get the current value,
-    /// if they were applied with it.
-    fn pin_earlier_readers(&mut self, request: &ApplySecret, requests: &[ApplyDeployment]) {
-        let Some(secret) = self.state.secret_named(&request.namespace, &request.name).cloned() else { return };
-        let (name, number) = (secret.name.to_string(), secret.history.number);
-        let has_value = |version: &&Arc<Deployment>| {
-            let changed = version.spec.labels.get(CHANGED_LABEL).and_then(|time| time.parse::<Timestamp>().ok());
-            changed.is_some_and(|at| at >= secret.updated_at) && !version.membership.secrets.contains_key(&name)
-        };
-        let readers = requests.iter().map(|one| &one.spec).filter(|spec| spec.namespace == secret.namespace);
-        let versions = readers.flat_map(|spec| self.state.deployments_named(&spec.namespace, &spec.name));
-        let reads = |version: &&Arc<Deployment>| version.spec.secret_refs().contains(&name.as_str());
-        for version in versions.filter(has_value).filter(reads).cloned().collect::<Vec<_>>() {
-            self.edit_membership(version.id, |membership| membership.secrets.extend([(name.clone(), number)]));
-            let owner = version.membership.release.as_ref();
-            let success = owner.and_then(|owner| self.state.last_succeeded_release(&secret.namespace, owner));
-            let success = success.filter(|one| one.created_at >= secret.updated_at && !one.secrets.contains_key(&name));
-            if let Some(mut release) = success.map(|release| Release::clone(release)) {
-                release.secrets.insert(name.clone(), number);
-                self.put_release(release);
-            }
-        }
     }
 
     fn store_value(&mut self, request: &ApplySecret) -> Result<u64, RefusalReason> {

@@ -9,9 +9,8 @@ use ring_state::{
     JoinToken, NodeChange, Reply, State,
 };
 use ring_types::{
-    ClusterId, Cpu, DataFormat, DeploymentId, Epoch, ExitStatus, InstanceId, InstanceState, JoinTokenId, Kind, Memory, Name,
-    NodeCapacity, NodeId, NodeInfo, NodeStatus, RequestId, Revision, RuntimeKind, RuntimeReport, Specification, Timestamp,
-    UserId,
+    ClusterId, Cpu, DeploymentId, Epoch, ExitStatus, InstanceId, InstanceState, JoinTokenId, Kind, Memory, Name, NodeCapacity,
+    NodeId, NodeInfo, NodeStatus, RequestId, Revision, RuntimeKind, RuntimeReport, Specification, Timestamp, UserId,
 };
 use uuid::Uuid;
 
@@ -63,10 +62,6 @@ pub fn worker(label: &str, replicas: u32) -> Specification {
 
 impl World {
     pub fn new() -> Self {
-        Self::at_version(ring_state::SUPPORTED_VERSION)
-    }
-
-    pub fn at_version(level: DataFormat) -> Self {
         let mut world = Self { state: State::default(), now: 1_000, index: 0, last: None };
         let reply = world.run(Command::Bootstrap(Bootstrap {
             cluster: ClusterId(Uuid::from_u128(9)),
@@ -78,7 +73,6 @@ impl World {
             api_address: "127.0.0.1:3030".into(),
             admin: UserId(Uuid::from_u128(1)),
             admin_password_hash: "hash".into(),
-            level,
         }));
         assert_eq!(reply, Reply::Done);
         world

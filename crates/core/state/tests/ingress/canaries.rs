@@ -4,11 +4,9 @@ use proptest::prelude::*;
 use ring_state::{Action, CanaryStep, Command, IngressSnapshot, Reply, RolloutPhase, State};
 use ring_types::ingress::{IngressView, RouteDefinition, ServedRoute};
 use ring_types::network::NetworkView;
-use ring_types::{
-    CanaryPolicy, DataFormat, ExitOutcome, InstanceState, NodeInfo, Span, Specification, UpdateParallelism, UpdatePolicy,
-};
+use ring_types::{CanaryPolicy, ExitOutcome, InstanceState, Span, Specification, UpdateParallelism, UpdatePolicy};
 
-use super::{assert_rejected, cluster, end_rollout, manifest, route, start, view, web};
+use super::{cluster, end_rollout, manifest, route, start, view, web};
 use crate::common::{World, deployment_id, node_id};
 
 /// Version `n`. With the weight 0, it is a blue-green update.
@@ -67,12 +65,6 @@ fn fail(world: &mut World, n: u128) -> u32 {
 
 fn exit(world: &mut World, n: u128) {
     world.report(node_id(2), n, InstanceState::Exited, Some(ExitOutcome::Code(1)));
-}
-
-fn downgrade_ingress(world: &mut World) {
-    let known = world.state.node(node_id(1)).unwrap().clone();
-    let info = NodeInfo { level: DataFormat(4), ..known.info.clone() };
-    world.run(Command::RegisterNode { node: known.id, boot: known.boot, info });
 }
 
 #[test]
@@ -139,18 +131,6 @@ fn changed_and_new_routes_of_a_blue_green_version_wait_for_its_promotion() {
     assert_eq!(before[0].canary.as_ref().unwrap().backends[0].address.port(), 9090);
     promote(&mut world, 2);
     assert_eq!(served(&world).iter().map(|one| one.route.port).collect::<Vec<_>>(), [9090, 8080]);
-}
-
-#[test]
-fn an_old_ingress_node_prevents_a_routed_canary() {
-    let mut world = routed(10);
-    downgrade_ingress(&mut world);
-    assert_rejected(world.run(manifest(3, vec![version(3, 10, vec![route("/")])])), "ingress node 'n1' is too old");
-    assert_eq!(split(&world).0, [1]);
-    exit(&mut world, 1);
-    assert_eq!(split(&world), (vec![2], None));
-    world.apply(4, version(4, 10, Vec::new()));
-    assert!(world.state.deployment(deployment_id(4)).unwrap().is_canary());
 }
 
 proptest! {

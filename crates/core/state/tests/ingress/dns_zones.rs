@@ -2,7 +2,7 @@
 
 use ring_state::DnsChallenge;
 use ring_types::ingress::{DnsHook, DnsZone};
-use ring_types::{EnvValue, Feature, Schedule};
+use ring_types::{EnvValue, Schedule};
 
 use super::*;
 use crate::common::job;
@@ -73,7 +73,6 @@ fn a_zone_needs_a_template_and_suspends_it() {
 #[test]
 fn a_wildcard_needs_a_zone_of_its_namespace() {
     let mut world = with_hook();
-    assert_eq!(wildcard("shop").required_version(), Feature::DnsZones.version());
     assert_rejected(world.run(wildcard("shop")), "routes[0].host: a certificate for *.a.test needs a DNS zone");
     put_zone(&mut world, "test", "shop", false);
     put_zone(&mut world, "a.test", "blog", false);

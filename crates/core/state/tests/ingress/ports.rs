@@ -1,7 +1,6 @@
 //! The ports that TCP routes may use.
 
-use ring_state::{FormatRow, Row};
-use ring_types::{DataFormat, Port, Protocol};
+use ring_types::{Port, Protocol};
 
 use super::*;
 
@@ -99,31 +98,17 @@ fn a_rollback_takes_no_port_that_the_deployment_has_given_up() {
 }
 
 #[test]
-fn routes_of_an_older_cluster_keep_working_and_can_be_updated() {
+fn a_narrower_setting_keeps_the_routes_of_a_namespace_and_their_updates() {
     let mut world = with_defaults();
-    let version_4 = |row| if let Row::Level(_) = row { Row::Level(FormatRow { level: DataFormat(4) }) } else { row };
-    world.state = State::from_rows(world.state.revision(), world.state.rows().map(version_4)).unwrap();
-    let specs = [publishing("a", 5432, Protocol::Tcp), routing("b", 5432), routing("c", 22)];
+    configure(&mut world, IngressSettings { tcp_ports: "22-23,5432".parse().ok(), ..IngressSettings::default() });
+    let specs = [routing("b", 5432), routing("c", 22)];
     assert!(matches!(world.run(manifest(1, specs.to_vec())), Reply::Deployments(_)));
-    world.run(Command::RaiseLevel { level: SUPPORTED_VERSION });
+    configure(&mut world, IngressSettings::default());
     for (n, spec) in (4..).zip(specs) {
         accept(&mut world, n, changed(spec, n));
     }
     assert_eq!(view(&world.state, 1).routes.len(), 2);
     assert_rejected(world.run(manifest(7, vec![routing("c", 23)])), "port 23");
-}
-
-#[test]
-fn only_the_new_settings_need_version_5() {
-    let (ports, base) = ("25".parse().ok(), IngressSettings::default);
-    for (settings, version) in [
-        (IngressSettings { skip_dns_check: true, ..base() }, 4),
-        (IngressSettings { tcp_ports: ports.clone(), ..base() }, 5),
-        (IngressSettings { takeover_ports: ports, ..base() }, 5),
-        (IngressSettings { trusted_headers: vec!["forwarded".into()], ..base() }, 5),
-    ] {
-        assert_eq!(Command::Ingress(IngressCommand::Configure(settings)).required_version().0, version);
-    }
 }
 
 #[test]

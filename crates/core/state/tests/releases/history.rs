@@ -2,7 +2,7 @@
 
 use ring_state::{Command, DeploymentChange, HookCommand, HookObject, NewWebhook, ReleaseCommand, Reply, Row, State, limits};
 use ring_types::ReleaseStatus::{Failed, Progressing, Succeeded, Superseded};
-use ring_types::{DataFormat, KeyId, OnReleaseFailure, Specification, VolumeId, VolumeKind, WebhookId};
+use ring_types::{KeyId, OnReleaseFailure, Specification, VolumeId, VolumeKind, WebhookId};
 use uuid::Uuid;
 
 use super::{changes, key, mounting, rolling, shop, site, version};
@@ -200,14 +200,4 @@ fn webhooks_and_members_get_the_start_and_the_end() {
     assert_eq!(events[1].object, HookObject::Release { namespace: name("ns"), name: name("shop"), number: 1 });
     let last = world.state.events(world.current("web").id).next_back().unwrap();
     assert_eq!(last.message, "release 1 of 'shop' failed: it broke");
-}
-
-#[test]
-fn releases_and_their_event_filters_need_version_5() {
-    let world = World::at_version(DataFormat(4));
-    let apply = ReleaseCommand::Apply(world.manifest(&[version("web", "1")]));
-    let refusal = world.state.preview_release(apply, world.state.clock()).unwrap_err();
-    assert!(refusal.to_string().starts_with("a release requires cluster level 5"), "{refusal}");
-    assert!(world.state.check_version(&subscribe("release.status_changed")).is_some());
-    assert!(world.state.check_version(&subscribe("*")).is_none());
 }

@@ -6,7 +6,7 @@ use ring_runtime::Observed;
 use ring_state::{Deployment, Instance, RowKey, State, Strategy, may_start};
 use ring_types::{
     Condition, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceId, InstanceState, Kind, NodeStatus, OnNodeLoss,
-    StopCause, UnknownExit,
+    Reason, StopCause, UnknownExit,
 };
 
 use super::run::Sim;
@@ -240,7 +240,7 @@ impl Sim {
         let now: BTreeSet<_> = after.instances_of(job.id).map(|instance| instance.id).collect();
         let then = self.checks.over.entry(job.id).or_insert_with(|| now.clone());
         ensure(now.is_subset(then), || format!("the finished job {} got a new instance", job.id))?;
-        if job.reason != "timeout" {
+        if job.reason != Some(Reason::Timeout) {
             return Ok(());
         }
         self.summary.timeouts += 1;
@@ -314,7 +314,7 @@ impl Sim {
         }
         // Lost indexes can exceed max_failed, and report their success later.
         let only_pending = state.index_progress(job.id).is_some_and(|p| p.count(ring_types::IndexStatus::Failed) == 0);
-        if job.exit.is_none() && job.reason == "max_failed" && only_pending {
+        if job.exit.is_none() && job.reason == Some(Reason::MaxFailed) && only_pending {
             return None;
         }
         let Some(exit) = &job.exit else { return Some("a job ended without an exit status") };
@@ -341,7 +341,7 @@ impl Sim {
             // Slots that have used all restarts are missing.
             DeploymentStatus::Running if has_given_up_some(state, deployment) => return None,
             DeploymentStatus::Running => {}
-            DeploymentStatus::Error if deployment.reason == "stopped_by_check" => {}
+            DeploymentStatus::Error if deployment.reason == Some(Reason::StoppedByCheck) => {}
             _ if waits_for_failed_update(state, deployment) => {}
             _ => return Some("a worker is not running"),
         }

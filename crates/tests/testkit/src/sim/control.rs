@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ring_planner::{Heartbeat, IdSource, LossSuppression, PlanTime};
-use ring_state::{Command, EnrolNode, Entry, Instance, Reply, RowKey, SUPPORTED_VERSION, State};
+use ring_state::{Command, EnrolNode, Entry, Instance, Reply, RowKey, State};
 use ring_types::{DeploymentId, Epoch, InstanceId, Name, NodeId, NodeStatus, RequestId, Revision, Timestamp};
 
 use super::network::{ToAgent, ToControl, assignment, grant};
@@ -158,18 +158,6 @@ impl Control {
 }
 
 impl Sim {
-    pub(crate) fn raise_level(&mut self) {
-        self.propose(Origin::Nobody, RequestId::NONE, Command::RaiseLevel { level: SUPPORTED_VERSION });
-    }
-
-    /// A real control node rejects newer commands until the cluster version has risen, which an early election delays.
-    pub(crate) fn wait_for_level(&mut self) -> Result<(), String> {
-        while self.control.tip().cluster_version() < SUPPORTED_VERSION {
-            self.advance(self.now + 200)?;
-        }
-        Ok(())
-    }
-
     pub(crate) fn enrol(&mut self, node: usize) {
         let agent = &self.agents[node];
         let Ok(name) = Name::new(&agent.name) else { return };
@@ -180,7 +168,7 @@ impl Sim {
     /// Sends a command to the log. The command can be lost, delayed or repeated, and the reply can be lost.
     pub(crate) fn propose(&mut self, origin: Origin, request: RequestId, command: Command) {
         let proposal = Proposal { origin, request, command };
-        let setup = matches!(proposal.command, Command::EnrolNode(_) | Command::RaiseLevel { .. });
+        let setup = matches!(proposal.command, Command::EnrolNode(_));
         let fate = if self.chaos && !setup { self.rng.range(0, 100) } else { 100 };
         match fate {
             0..4 => {
@@ -207,8 +195,7 @@ impl Sim {
     /// Adds a command to the log if there is a leader.
     pub(crate) fn commit(&mut self, proposal: Proposal) -> Result<(), String> {
         let Some(leader) = self.control.leader else {
-            // Each real leader proposes the cluster version again.
-            let gives_up = self.chaos && self.rng.chance(10) && !matches!(proposal.command, Command::RaiseLevel { .. });
+            let gives_up = self.chaos && self.rng.chance(10);
             let event = if gives_up { Event::NoAnswer(proposal) } else { Event::Commit(proposal) };
             self.after(100, event);
             return Ok(());

@@ -265,7 +265,6 @@ impl Sim {
             traced,
             trace: VecDeque::new(),
         };
-        sim.raise_level();
         for index in 0..NODES {
             sim.enrol(index);
             sim.after(index as u64 * 7, Event::AgentTurn(index));

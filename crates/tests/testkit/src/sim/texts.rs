@@ -3,7 +3,7 @@
 use ring_state::{Action, Command, ReleaseCommand};
 use ring_types::ExitOutcome;
 
-/// The phrases that decide for agents below cluster version 6.
+/// Phrases of real obstacles, which must decide nothing.
 const MISLEADING: &str = "--empty `upload.changes` unable to find user";
 
 /// Different texts stay different, so that the same changes enter the log.

@@ -42,8 +42,7 @@ impl EverReady {
             |i: &Instance| i.completes_slot(spec) || if spec.is_gated() { self.0.contains(&i.id) } else { has_lived(i) };
         let proven = before.instances_of(done.id).filter(|i| is_proven(i)).count() as u32;
         // Autoscaling and joining nodes raise the replicas without a request, so they begin no new round.
-        let wanted =
-            if spec.autoscale.is_some() || spec.every_node { done.verdict.map_or(0, |v| v.proven) } else { spec.replicas };
+        let wanted = if spec.autoscale.is_some() || spec.every_node { done.verdict.proven } else { spec.replicas };
         !done.is_rolling_out() && proven >= wanted
     }
 }

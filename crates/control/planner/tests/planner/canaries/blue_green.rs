@@ -2,7 +2,7 @@
 
 use ring_state::{Command, DeploymentChange as Done, TrafficRole};
 use ring_types::UpdateParallelism::Percent;
-use ring_types::{CanaryPolicy, DeploymentId, Span, Specification};
+use ring_types::{CanaryPolicy, DeploymentId, Reason, Span, Specification};
 
 use super::{update, with_policy};
 use crate::world::{World, creates, gated};
@@ -26,7 +26,7 @@ fn the_old_instances_stay_for_keep_previous() {
     assert!(world.settle().wakes[&new] <= until);
     world.now = until - Span(1);
     assert_eq!(world.settle().wakes[&new], until);
-    assert_eq!((world.sizes([old, new]), world.deployment(new).reason.as_str()), ([3, 3], "keeping_previous"));
+    assert_eq!((world.sizes([old, new]), Reason::word(world.deployment(new).reason)), ([3, 3], "keeping_previous"));
     world.now = until;
     world.step();
     assert_eq!((world.deployment(old).deleting, world.role(old)), (true, TrafficRole::Standby));

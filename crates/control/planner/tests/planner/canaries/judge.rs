@@ -4,7 +4,7 @@ use ring_planner::canary::judge;
 use ring_state::CanaryStep::{self, FailErrors, FailUnobserved, Promote};
 use ring_state::{Action, Command, Reply, TrafficRole};
 use ring_types::traffic::{Comparison, Counts, Observation};
-use ring_types::{CanaryPolicy, DeploymentId, Span, Specification, Timestamp, UpdateParallelism};
+use ring_types::{CanaryPolicy, DeploymentId, Reason, Span, Specification, Timestamp, UpdateParallelism};
 
 use super::{canary, update, with_policy};
 use crate::world::{DEADLINE, World, gated};
@@ -54,7 +54,7 @@ fn only_errors_that_chance_does_not_explain_fail_a_canary() {
         ("an outage with few requests to the old version", (700, 1000), (2, 4), None, Promote),
     ];
     let (mut world, _, new) = update(gated("db", 4, "v1"), timed());
-    assert_eq!(world.deployment(new).reason, "canary_observing");
+    assert_eq!(world.deployment(new).reason, Some(Reason::CanaryObserving));
     for (name, canary, previous, early, _) in cases {
         assert_eq!(step(&world, new, &seen(canary, previous)), early, "{name}");
     }
@@ -124,7 +124,7 @@ fn a_late_fault_fails_a_canary_that_waits_for_a_user() {
     assert_eq!(step(&world, new, &long), None);
     let message = decide(&mut world, new, &Observation { recent: seen((40, 600), (0, 5400)).recent, ..long });
     assert!(message.starts_with("40 of 600 requests to the canary failed, and 0 of 5400 to the old version"), "{message}");
-    assert_eq!((world.deployment(new).reason.as_str(), world.role(new)), ("canary_errors", TrafficRole::Standby));
+    assert_eq!((Reason::word(world.deployment(new).reason), world.role(new)), ("canary_errors", TrafficRole::Standby));
     world.settle();
     assert_eq!(world.sizes([old, new]), [4, 0]);
     assert_eq!(step(&world, new, &seen((100, 100), (0, 900))), None);

@@ -29,7 +29,7 @@ fn no_plan_ends_the_old_version_early() {
         for cause in [StopCause::Superseded, StopCause::MakesRoom] {
             assert!(is_skipped(&mut world, Action::SetGoal { instance, goal: Goal::Remove, cause: Some(cause) }));
         }
-        let (phase, reason, message) = (RolloutPhase::Completed, String::new(), String::new());
+        let (phase, reason, message) = (RolloutPhase::Completed, None, String::new());
         assert!(is_skipped(&mut world, Action::EndRollout { deployment: new, phase, reason, message }));
     }
 }
@@ -71,7 +71,7 @@ fn the_leader_promotes_only_a_ready_canary_after_its_duration() {
 
 #[test]
 fn stop_first_prepares_no_more_slots_than_its_parallelism() {
-    let mut world = World::current(3);
+    let mut world = World::with_nodes(3);
     world.create(gated("db", 4, "v1"));
     world.run_for(5);
     let update = Some(UpdatePolicy { order: UpdateOrder::StopFirst, ..UpdatePolicy::default() });

@@ -44,7 +44,7 @@ fn check(world: &World) {
 proptest! {
     #[test]
     fn each_history_ends_with_one_complete_version(steps in prop::collection::vec((0..11_u8, 0..60_usize, 0..4_u64), 1..16)) {
-        let mut world = World::current(3);
+        let mut world = World::with_nodes(3);
         world.create(gated("db", 3, "v1"));
         world.run_for(3);
         for (kind, choice, seconds) in steps {

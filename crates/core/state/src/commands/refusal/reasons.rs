@@ -187,9 +187,6 @@ reasons! {
     536 CanaryCannotOverlap { deployment } Invalid
         "deployment '{deployment}': update.canary: the new version cannot run beside the current one, because of writable data, \
          the host network, stop_on_disconnect or update.order; apply this version without update.canary";
-    537 CanaryIngressTooOld { deployment, node } Conflict
-        "deployment '{deployment}': update.canary: the agent of ingress node '{node}' is too old to divide requests; start it \
-         with the current release";
     538 NoCanary { deployment, id } Conflict
         "deployment '{deployment}': version {id} is not a canary that waits for its promotion; see \
          `ring deployment events {id}`";
@@ -200,8 +197,6 @@ reasons! {
         "deployment '{deployment}' has replicas: all, so its nodes set the number: change replicas or placement in its manifest";
 
     // Jobs and schedules.
-    600 JobRunsOnce { deployment } Invalid
-        "deployment '{deployment}' is a job, which runs once: apply it with force to run it again";
     601 JobNotEnded { deployment } Invalid
         "job '{deployment}' has not ended: wait for it with `ring deployment wait {deployment}`, or delete it";
     602 RerunSchedule { deployment } Invalid
@@ -260,9 +255,6 @@ reasons! {
     812 PortRouted { deployment, index, port, owner } Conflict
         "deployment '{deployment}': ports[{index}].published: deployment '{owner}' has a route on port {port}; \
          choose another port";
-    850 IngressLacksRules { deployment, index, node } Conflict
-        "deployment '{deployment}': routes[{index}]: ingress node '{node}' is too old for rules and for TLS to instances; \
-         upgrade ring on this node, or run `ring ingress disable {node}`";
     851 PasswordWithoutTls { deployment, index } Conflict
         "deployment '{deployment}': routes[{index}].basic_auth: browsers would send the password without TLS; remove \
          `tls: false`, or name the load balancer that has the certificate with `ring ingress configure --trusted-proxies`";
@@ -334,7 +326,6 @@ reasons! {
         "volume '{volume}' already has data, which ring never overwrites; choose another name, or delete the volume first";
     1115 TransferNodeLost { node } Invalid
         "node '{node}' is lost or removed; bring it back, or get its volumes from backups with `ring volume restore --lost`";
-    1116 TransferAgentTooOld { node } Invalid "the agent of node '{node}' is too old to copy volumes; upgrade it";
     1117 TooManyTransfers { namespace, limit } LimitReached
         "namespace '{namespace}' has {limit} running or recent transfers, which is the limit; try again later";
     1118 TransferPhaseDiffers { kind, phase } Invalid "the {kind} is in the phase {phase}; see `ring volume transfers`";
@@ -401,4 +392,15 @@ reasons! {
 
     1400 TooManySilences { limit } LimitReached
         "the cluster has {limit} silences, which is the limit; end some with `ring silence TARGET --end`";
+
+    // No rule gives these reasons. Migrated replies and audit lines can have them.
+    537 CanaryIngressTooOld { deployment, node } Conflict
+        "deployment '{deployment}': update.canary: the agent of ingress node '{node}' is too old to divide requests; start it \
+         with the current release";
+    600 JobRunsOnce { deployment } Invalid
+        "deployment '{deployment}' is a job, which runs once: apply it with force to run it again";
+    850 IngressLacksRules { deployment, index, node } Conflict
+        "deployment '{deployment}': routes[{index}]: ingress node '{node}' is too old for rules and for TLS to instances; \
+         upgrade ring on this node, or run `ring ingress disable {node}`";
+    1116 TransferAgentTooOld { node } Invalid "the agent of node '{node}' is too old to copy volumes; upgrade it";
 }

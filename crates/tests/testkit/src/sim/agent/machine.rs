@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use ring_agent::Record;
 use ring_runtime::Observed;
-use ring_state::{AgentRun, Command, HostCommand, HostFingerprint, Registration, ReplaceNode, SUPPORTED_VERSION};
-use ring_types::{Cpu, InstanceId, Memory, Name, NodeCapacity, NodeInfo, RequestId, RuntimeKind, RuntimeReport};
+use ring_state::{AgentRun, Command, HostCommand, HostFingerprint, Registration, ReplaceNode};
+use ring_types::{Cpu, DataFormat, InstanceId, Memory, Name, NodeCapacity, NodeInfo, RequestId, RuntimeKind, RuntimeReport};
 
 use super::super::control::Origin;
 use super::super::data::Disk;
@@ -86,7 +86,7 @@ impl Machine {
         NodeInfo {
             capacity: NodeCapacity { cpu: Cpu(16_000), memory: Memory(1 << 34) },
             runtimes: vec![RuntimeReport { kind: RuntimeKind::Docker, version: String::new(), problem }],
-            level: SUPPORTED_VERSION,
+            format: DataFormat::CURRENT,
             disk_pressure: self.is_full(),
             ..NodeInfo::default()
         }

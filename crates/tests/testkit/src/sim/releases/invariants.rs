@@ -1,7 +1,7 @@
 //! Checks releases and canaries after each entry, with other code than the state machine and the planner.
 
 use ring_state::{Deployment, Release, RolloutPhase, RowKey, State};
-use ring_types::{DeploymentStatus, Goal, Kind, ReleaseStatus, StopCause, Timestamp, UpdateParallelism};
+use ring_types::{DeploymentStatus, Goal, Kind, Reason, ReleaseStatus, StopCause, Timestamp, UpdateParallelism};
 
 use crate::sim::check::{Checked, ensure};
 use crate::sim::run::Sim;
@@ -112,7 +112,8 @@ impl Sim {
     fn check_decision(&mut self, old: &Deployment, new: &Deployment) -> Checked {
         let id = new.id;
         if self.releases.decisions.contains_key(&id) {
-            let fails_again = phase(old) != phase(new) && ["canary_errors", "canary_unobserved"].contains(&new.reason.as_str());
+            let fails_again =
+                phase(old) != phase(new) && matches!(new.reason, Some(Reason::CanaryErrors | Reason::CanaryUnobserved));
             let stays = promoted_at(old) == promoted_at(new) && !is_undecided(new) && !fails_again;
             return ensure(stays, || format!("canary {id} gets a second decision: {new:?}"));
         }

@@ -1,0 +1,166 @@
+use std::sync::Arc;
+
+use prost::Message as _;
+use ring_state::{
+    ApplyDeployment, ApplySecret, Cause, Command, DeploymentChange, Entry, InstanceReport, Phase, Reply, State, Table,
+};
+use ring_types::{
+    DataFormat, DeploymentId, DeploymentStatus, EnvValue, ExitOutcome, ExitStatus, InstanceState, KeyId, Obstacle, Reason,
+    RequestId, SecretId, Specification, StartFailure, Timestamp, VolumeKind,
+};
+use uuid::Uuid;
+
+use super::old_cluster::{DEPLOYMENT, INSTANCE, NODE, OldCluster, VOLUME, job, mounting, name, worker};
+use crate::state::v1 as wire;
+
+const NEXT: DeploymentId = DeploymentId(Uuid::from_u128(2));
+const SECRET: SecretId = SecretId(Uuid::from_u128(1));
+
+fn with_label(mut spec: Specification, key: &str, value: &str) -> Specification {
+    spec.labels.insert(key.to_owned(), value.to_owned());
+    spec
+}
+
+fn manifest(spec: Specification, secrets: Vec<ApplySecret>) -> Command {
+    let deployments = vec![ApplyDeployment::new(DeploymentId(Uuid::from_u128(9)), Arc::new(spec))];
+    Command::Apply { namespaces: Vec::new(), configs: Vec::new(), secrets, deployments, force: false, rollout_deadline: None }
+}
+
+fn outcome_of(mut state: State, command: Command) -> DeploymentChange {
+    let entry = Entry { at: Timestamp(1_000_000), request: RequestId::NONE, command };
+    match state.apply(state.revision().next(), &entry).reply {
+        Reply::Deployments(outcomes) => outcomes[0].outcome,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_finished_job_gets_its_verdict() {
+    for (status, phase, cause) in [
+        (DeploymentStatus::Completed, Phase::Done, None),
+        (DeploymentStatus::Failed, Phase::Failed, Some(Cause::Exited)),
+        (DeploymentStatus::InsufficientResources, Phase::Failed, Some(Cause::TooLarge)),
+        (DeploymentStatus::Running, Phase::Progressing, None),
+    ] {
+        for format in 3..=6 {
+            let mut old = OldCluster::new(format);
+            old.apply(DEPLOYMENT, job());
+            old.set_status(status);
+            let verdict = old.migrated_deployment().verdict();
+            assert_eq!((verdict.phase, verdict.cause), (phase, cause), "{status} at {format}");
+        }
+    }
+}
+
+#[test]
+fn an_unknown_reason_is_dropped() {
+    for (word, expected) in [("node_lost", Some(Reason::NodeLost)), ("running", None)] {
+        let mut old = OldCluster::new(6);
+        old.apply(DEPLOYMENT, job());
+        old.write_rows();
+        let (_, bytes) = old.rows.iter_mut().find(|(table, _)| *table == Table::Deployment as u8).unwrap();
+        let stored = wire::Deployment::decode(bytes.as_slice()).unwrap();
+        *bytes = wire::Deployment { reason: Some(word.to_owned()), ..stored }.encode_to_vec();
+        assert_eq!(old.migrated_deployment().reason, expected);
+
+        old.set_status(DeploymentStatus::Failed);
+        let mut entry = wire::Entry::decode(old.tail[0].1.clone()).unwrap();
+        let Some(wire::command::Kind::Plan(plan)) = &mut entry.command.as_mut().unwrap().kind else { panic!("no plan") };
+        let Some(wire::action::Kind::SetStatus(status)) = &mut plan.actions[0].kind else { panic!("no status") };
+        status.reason = Some(word.to_owned());
+        old.tail[0].1 = entry.encode_to_vec().into();
+        let migrated = old.migrated_deployment();
+        assert_eq!((migrated.status, migrated.reason), (DeploymentStatus::Failed, expected));
+    }
+}
+
+#[test]
+fn the_message_of_a_failed_start_gives_its_obstacle() {
+    for (cause, message, expected) in [
+        (StartFailure::FileSystem, "the data is missing; run `ring start --empty`", Obstacle::DataMissing),
+        (StartFailure::Create, "unknown flag --empty", Obstacle::Other),
+        (StartFailure::FileSystem, "set `upload.changes`", Obstacle::UploadConflict),
+        (StartFailure::Create, "unable to find user app", Obstacle::UnknownUser),
+    ] {
+        let mut old = OldCluster::new(5);
+        old.place(worker(1));
+        let outcome = ExitOutcome::NotStarted { cause, message: message.to_owned() };
+        let exit = Some(ExitStatus { outcome, started_at: None, finished_at: Timestamp(1), node: NODE });
+        old.report(InstanceReport { exit, ..InstanceReport::new(INSTANCE, InstanceState::Exited) });
+        assert_eq!(old.state.instance(INSTANCE).unwrap().start_obstacle(), Some(Obstacle::Other), "no rule reads the text");
+        assert_eq!(old.migrate().state.instance(INSTANCE).unwrap().start_obstacle(), Some(expected));
+    }
+}
+
+#[test]
+fn an_older_agent_keeps_its_names_of_volumes_and_hosts() {
+    let mut old = OldCluster::new(6);
+    old.agents = DataFormat(3);
+    old.write_rows();
+    old.start(Specification { stable_name: true, ..mounting(VolumeKind::Volume, "data") });
+    let state = old.migrate().state;
+    assert_eq!((state.volume(VOLUME).unwrap().stored_by_id, state.instance(INSTANCE).unwrap().host_suffix), (false, None));
+}
+
+#[test]
+fn a_repeated_job_does_not_run_again_for_an_unchanged_manifest() {
+    let mut old = OldCluster::new(5);
+    old.start(with_label(job(), "ring.repeats", "1"));
+    old.apply(NEXT, with_label(job(), "ring.repeats", "2"));
+    let state = old.migrate().state;
+    let repeated = state.deployment(NEXT).unwrap();
+    assert_eq!((&*repeated.spec, &*repeated.previous.as_ref().unwrap().spec), (&job(), &job()));
+    let generation = |state: &State| state.instance(INSTANCE).unwrap().generation;
+    assert_eq!(generation(&state), generation(&old.state).next());
+    assert_eq!(outcome_of(state, manifest(job(), Vec::new())), DeploymentChange::Unchanged);
+}
+
+fn reader() -> Specification {
+    Specification { environment: [("KEY".to_owned(), EnvValue::Secret("key".to_owned()))].into(), ..job() }
+}
+
+fn put_secret(old: &mut OldCluster) {
+    let (namespace, name) = (name("ns"), name("key"));
+    old.run(Command::PutSecret { id: SECRET, namespace, name, sealed: vec![1], key: KeyId(0), create: false });
+}
+
+/// A job whose command line has stored the secret first.
+fn with_labelled_reader(format: u32) -> OldCluster {
+    let mut old = OldCluster::new(format);
+    put_secret(&mut old);
+    old.apply(DEPLOYMENT, with_label(reader(), "ring.secrets-changed", &old.state.clock().to_string()));
+    old.write_rows();
+    old
+}
+
+fn manifest_with_current_value(state: &State) -> Command {
+    let secret = ApplySecret {
+        id: SECRET,
+        namespace: name("ns"),
+        name: name("key"),
+        sealed: vec![1],
+        key: KeyId(0),
+        digest: "digest".to_owned(),
+        equal_to: Some(state.secret(SECRET).unwrap().history.number),
+    };
+    manifest(reader(), vec![secret])
+}
+
+#[test]
+fn a_reader_of_a_secret_changes_only_if_the_value_has_changed_since_its_apply() {
+    for (is_rotated, expected) in [(false, DeploymentChange::Unchanged), (true, DeploymentChange::Replaced(DEPLOYMENT))] {
+        let mut old = with_labelled_reader(5);
+        if is_rotated {
+            put_secret(&mut old);
+        }
+        let state = old.migrate().state;
+        assert_eq!(outcome_of(state.clone(), manifest_with_current_value(&state)), expected);
+    }
+}
+
+#[test]
+fn an_unchanged_apply_with_secrets_in_the_tail_repeats_no_job() {
+    let mut old = with_labelled_reader(6);
+    old.run(manifest_with_current_value(&old.state));
+    assert_eq!(old.migrate().state.deployments().map(|one| (one.id, one.deleting)).collect::<Vec<_>>(), [(DEPLOYMENT, false)]);
+}
