@@ -24,7 +24,7 @@ fn every_module_is_documented() {
 
 #[test]
 fn links_between_documents_have_targets() {
-    let mut pages = ["README.md", "CONTRIBUTING.md", "SECURITY.md"].map(|page| root().join(page)).to_vec();
+    let mut pages = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"].map(|page| root().join(page)).to_vec();
     collect_pages(&root().join("docs"), &mut pages);
     collect_pages(&root().join("cluster"), &mut pages);
     let manual = root().join("docs").canonicalize().unwrap();

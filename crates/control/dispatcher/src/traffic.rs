@@ -91,6 +91,7 @@ mod tests {
     use ring_state::{Command, IngressCommand};
     use ring_types::Span;
     use ring_types::ingress::{CanaryCounts, Outcomes, RouteMetrics, RoutePeriod};
+    use uuid::Uuid;
 
     use super::*;
     use crate::fixtures::{DEPLOYMENT, NODE, cluster, run};

@@ -225,7 +225,7 @@ fn an_upgrade_loses_nothing_across_a_kill_at_any_step() {
         let mut process = child("an_upgrade_loses_nothing_across_a_kill_at_any_step", &dir, &format!("{step}:1"), 0);
         assert_eq!(process.wait().unwrap().signal(), Some(ABORTED), "{step}");
         runtime.block_on(upgrade(dir.clone())).unwrap();
-        runtime.block_on(check(&dir, step, &Vec::from_iter(0..20)));
+        runtime.block_on(check(&dir, step, &(0..20).collect::<Vec<_>>()));
     }
 }
 

@@ -109,7 +109,8 @@ fn a_node_with_another_format_outlives_the_grace_period() {
     // The loss of a stopped agent shows that the grace period has passed.
     let wait_lost = |name| eventually(IN_TIME * 2, "a lost node", || Ok((status(name)?.0 == "lost").then_some(()))).unwrap();
     let id = cluster.apply_one(on(worker("server", Runtime::Process, SERVER_SCRIPT), "a1")).unwrap();
-    let instances = || cluster.deployment(&id).unwrap()["instances"].as_array().unwrap().iter().map(|one| one["id"].clone()).collect();
+    let instances =
+        || cluster.deployment(&id).unwrap()["instances"].as_array().unwrap().iter().map(|one| one["id"].clone()).collect();
     cluster.wait_status(&id, "running").unwrap();
     let before: Vec<_> = instances();
 

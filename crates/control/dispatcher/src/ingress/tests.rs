@@ -4,7 +4,7 @@ use futures::FutureExt as _;
 use ring_ca::pki::SecretKey;
 use ring_state::{Command, IngressCommand, State, TlsHost};
 use ring_types::ingress::{IngressEntry, IngressKey, IngressOptions, RouteDefinition, RouteTls, ServedCertificate, ServedRoute};
-use ring_types::{KeyId, NodeInfo, RequestId, SecretId};
+use ring_types::{KeyId, RequestId, SecretId};
 use uuid::Uuid;
 
 use super::*;
@@ -24,10 +24,7 @@ fn certificate(label: &str, pem: &str) -> IngressEntry {
 }
 
 fn cluster() -> State {
-    let mut state = cluster_with(|spec| spec.routes = vec![route("one"), route("two")]);
-    let info = state.node(NODE).unwrap().info.clone();
-    run(&mut state, Command::RegisterNode { node: NODE, boot: RequestId(Uuid::from_u128(5)), info });
-    state
+    cluster_with(|spec| spec.routes = vec![route("one"), route("two")])
 }
 
 fn set_role(state: &mut State, enabled: bool) {

@@ -289,7 +289,8 @@ mod tests {
                 network: false,
             }))
         };
-        State::from_rows(Revision(9), std::iter::once(Row::Meta(Arc::new(meta))).chain((0..20).map(namespace))).unwrap()
+        let rows = [Row::Meta(Arc::new(meta)), Row::Level(FormatRow { format: DataFormat::CURRENT })];
+        State::from_rows(Revision(9), rows.into_iter().chain((0..20).map(namespace))).unwrap()
     }
 
     fn bytes() -> Vec<u8> {
@@ -312,7 +313,7 @@ mod tests {
         assert_eq!(ring_proto::rows::digest(&read), ring_proto::rows::digest(&state()));
         assert_eq!((summary.index, summary.term, summary.revision, last), (11, 2, Revision(9), log_id(2, 11)));
         assert_eq!((summary.created_at, summary.release.as_str()), (Timestamp(77), "1.2.3"));
-        assert_eq!(summary.counts, [(Table::Meta, 1), (Table::Namespace, 20), (Table::Clock, 1)]);
+        assert_eq!(summary.counts, [(Table::Meta, 1), (Table::Namespace, 20), (Table::Clock, 1), (Table::Level, 1)]);
         assert_eq!(summary.bytes, bytes.len() as u64);
         let outside: [u8; 32] = Sha256::digest(&bytes[..bytes.len() - BACKUP_CHECKSUM_LEN]).into();
         assert_eq!(summary.sha256, outside);

@@ -148,7 +148,9 @@ impl Upgrade {
                 Err(status) => {
                     if status.code() != Code::Unimplemented {
                         peers.disconnect(id, ChannelKind::Control);
-                        searched.into_iter().for_each(|address| peers.set_address(id, address));
+                        if let Some(address) = searched {
+                            peers.set_address(id, address);
+                        }
                     }
                     let obstacle = obstacle(&status);
                     if self.obstacles.insert(id, obstacle.clone()).as_ref() != Some(&obstacle) {

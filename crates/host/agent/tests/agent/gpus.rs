@@ -1,7 +1,6 @@
 //! GPUs and indexes, from the registration to the runtime.
 
 use ring_agent::Gpus;
-use ring_proto::agent::v1::{Welcome, control_message::Message};
 use ring_types::{InstanceState, Parallel, Specification};
 
 use crate::host::{Host, job};
