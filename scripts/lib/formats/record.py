@@ -4,6 +4,7 @@ import contextlib
 import json
 import shutil
 import signal
+import subprocess
 import sys
 import tempfile
 import urllib.request
@@ -124,7 +125,7 @@ def main(format: int, commit: str, program: Path, target: Path) -> None:
             fixture = {"commit": commit, "lock_port": first_port + 9, **record(case, cluster, format)}
             (root / "fixture.json").write_text(json.dumps(fixture, indent=2))
             archive.pack(root, file)
-        except RecordError as error:
+        except (RecordError, subprocess.TimeoutExpired) as error:
             sys.exit(f"record-format: error: {error}\nthe logs are in {root / 'logs'}")
         finally:
             cluster.close()

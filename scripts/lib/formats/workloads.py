@@ -61,7 +61,7 @@ class Workloads:
 
     def apply(self, file: str, content: Json) -> None:
         self.write(file, json.dumps(content, indent=2))
-        self.cluster.ring("apply", "-f", file)
+        self.cluster.ring("apply", "-f", file, "--detach")
         if file not in self.manifests:
             self.manifests.append(file)
 
