@@ -15,6 +15,7 @@ mod data_key_rotation;
 mod drains;
 mod exec;
 mod flood;
+mod formats;
 mod health;
 mod https;
 mod job_guide;
