@@ -32,6 +32,7 @@ mod replaced_hosts;
 mod revived_containers;
 mod run;
 mod servers;
+mod shared_lab;
 mod stored_images;
 mod uninterrupted_update;
 mod volumes;

@@ -36,13 +36,11 @@ fn wait_removed(cluster: &Cluster, id: &str) {
     wait::until(IN_TIME, "the removal of the record", no_record).unwrap();
 }
 
-#[test]
-fn containers_have_their_files_and_volumes() {
-    let Some((lab, cluster)) = lab_cluster::with_docker("carries") else { return };
+pub(super) fn containers_have_their_files_and_volumes(lab: &Lab, cluster: &Cluster) {
     // The first two steps count the volumes of a host.
-    an_anonymous_volume_is_removed_with_its_instance(&lab, &cluster);
-    a_new_volume_of_the_same_name_begins_empty(&lab, &cluster);
-    a_database_has_its_settings_its_secrets_and_its_data_wherever_it_is_replaced(&lab, &cluster);
+    an_anonymous_volume_is_removed_with_its_instance(lab, cluster);
+    a_new_volume_of_the_same_name_begins_empty(lab, cluster);
+    a_database_has_its_settings_its_secrets_and_its_data_wherever_it_is_replaced(lab, cluster);
 }
 
 fn a_database_has_its_settings_its_secrets_and_its_data_wherever_it_is_replaced(lab: &Lab, cluster: &Cluster) {
