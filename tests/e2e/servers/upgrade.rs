@@ -76,6 +76,7 @@ fn refusals_restart_nothing(operator: &Operator, all: &[Server]) {
     let pids = service_pids(all);
     fails(operator, "host upgrade s1 --yes", "a new format needs all hosts");
     fails(operator, "host reboot --all --allow-downtime --yes", "ring host upgrade");
+    succeeds(operator, "host add s1 s2 s3 s4 --yes");
     fails(operator, "namespace create too-early", "ring host upgrade");
     assert_eq!(service_pids(all), pids);
 }

@@ -4,7 +4,7 @@ use futures::FutureExt as _;
 use ring_ca::pki::SecretKey;
 use ring_state::{Command, IngressCommand, State, TlsHost};
 use ring_types::ingress::{IngressEntry, IngressKey, IngressOptions, RouteDefinition, RouteTls, ServedCertificate, ServedRoute};
-use ring_types::{KeyId, RequestId, SecretId};
+use ring_types::{KeyId, SecretId};
 use uuid::Uuid;
 
 use super::*;

@@ -52,7 +52,7 @@ fn add_service(view: &mut NetworkView, namespace: &str, service: &str, virtual_i
 }
 
 fn view() -> NetworkView {
-    let plan = AddressPlan { range: AddressPlan::EARLIER_RANGES[0], node_prefix: 21 };
+    let plan = AddressPlan { range: "10.160.0.0/12".parse().unwrap(), node_prefix: 21 };
     let mut view = NetworkView { local: Some(LocalNetwork { plan, block: plan.blocks().next().unwrap() }), ..Default::default() };
     add_service(&mut view, "prod", "api", VIP, "other");
     add_service(&mut view, "prod", "idle", "10.175.0.2", "other");

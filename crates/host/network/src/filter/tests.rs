@@ -7,7 +7,7 @@ use super::*;
 
 /// Each namespace has one service with one endpoint. Only `billing` runs on another node.
 fn view(allow_from: &[&str]) -> NetworkView {
-    let plan = AddressPlan { range: AddressPlan::EARLIER_RANGES[0], node_prefix: AddressPlan::NODE_PREFIX };
+    let plan = AddressPlan { range: "10.160.0.0/12".parse().unwrap(), node_prefix: AddressPlan::NODE_PREFIX };
     let mut view =
         NetworkView { local: Some(LocalNetwork { plan, block: plan.blocks().next().unwrap() }), ..NetworkView::default() };
     for (namespace, address, virtual_ip) in [("shop", "10.160.0.34", "10.175.0.1"), ("billing", "10.160.8.34", "10.175.0.2")] {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ring_api::client::{Client, ClientError};
+use ring_api::errors::ErrorCode;
 use ring_api::model::{ClusterStatus, Member, MemberRole, Node};
 use ring_types::NodeStatus;
 
@@ -150,6 +151,14 @@ impl Fleet {
             self.check_identity(&host, roles).map(|()| (roles.name.clone(), host))
         });
         Ok(Connected(all_or_none(opened, UNCHANGED)?.into_iter().collect()))
+    }
+}
+
+/// False if the control nodes that answer have another data format than this program.
+pub(super) async fn has_current_format(client: &Client) -> Result<bool, ClientError> {
+    match client.cluster().await {
+        Err(ClientError::Problem(problem)) if problem.is(ErrorCode::FormatMismatch) => Ok(false),
+        result => result.map(|_| true),
     }
 }
 

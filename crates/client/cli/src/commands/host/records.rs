@@ -72,6 +72,14 @@ impl Records {
         Ok(self.dir.join(format!("before-upgrade-{}.snapshot", time_for_names())))
     }
 
+    /// Stores the SSH destination of a host.
+    pub(super) fn remember(&self, name: &str, destination: &str) -> Result<(), CliError> {
+        self.change(|all| {
+            all.destinations.retain(|_, known| known != destination);
+            all.destinations.insert(name.to_owned(), destination.to_owned());
+        })
+    }
+
     pub(super) fn load(&self) -> Result<Remembered, CliError> {
         toml::from_str(&read(&self.file())?.unwrap_or_default())
             .map_err(|error| CliError::Config { path: self.file(), message: error.message().to_owned() })

@@ -9,7 +9,7 @@ use ring_api::client::Client;
 use ring_types::{DataFormat, Span, counted};
 
 use super::facts::{Facts, Flag};
-use super::fleet::{Connected, Fleet, Roles};
+use super::fleet::{Connected, Fleet, Roles, has_current_format};
 use super::health::{Baseline, sound_fleet};
 use super::plan::{Plan, PlanArgs};
 use super::program::{Programs, SourceArgs, Staged};
@@ -47,7 +47,7 @@ pub(crate) struct Upgrade {
 pub(super) async fn run(context: &Context, args: &Upgrade, runs_nodes: bool) -> Result<Reply, CliError> {
     let (client, records) = (context.client()?, Records::of(context, &context.target()?.context));
     let run = Run::new(Access::new(&args.ssh)?, "upgrade");
-    let changes_format = !new_format::has_current_format(&client).await?;
+    let changes_format = !has_current_format(&client).await?;
     let reader = if changes_format { client.any_format() } else { client.clone() };
     // A control node that waits for the new format does not answer, so only SSH shows its state.
     let fleet = if changes_format { Fleet::read(&reader).await? } else { sound_fleet(&client).await? };

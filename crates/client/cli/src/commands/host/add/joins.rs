@@ -87,10 +87,7 @@ async fn wait_ready(setup: &Setup<'_>, client: &Client, host: &Host) -> Result<(
     let (fleet, facts) = (Fleet::read(client).await?, Facts::read(&host.ssh).await?);
     let hint = "see there: journalctl -u ring-server -u ring-agent";
     let roles = fleet.of(&facts).ok_or_else(|| host.error("the cluster does not accept it", hint))?;
-    setup.records.change(|all| {
-        all.destinations.retain(|_, known| known != host.destination());
-        all.destinations.insert(roles.name.clone(), host.destination().to_owned());
-    })?;
+    setup.records.remember(&roles.name, host.destination())?;
     Baseline::default().wait(client, roles, setup.args.timeout).await?;
     if !Facts::read(&host.ssh).await?.runs_ring() {
         return Err(host.error(format!("its service has ended, and another host runs as '{}'", roles.name), hint));

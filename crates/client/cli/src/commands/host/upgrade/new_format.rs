@@ -5,8 +5,6 @@
 
 use std::time::Duration;
 
-use ring_api::client::{Client, ClientError};
-use ring_api::errors::ErrorCode;
 use ring_api::model::MemberRole;
 use ring_types::DataFormat;
 
@@ -92,13 +90,5 @@ impl Step<'_> {
     async fn restart_together(&self, hosts: &[&Roles]) -> Result<(), CliError> {
         let results = for_each(hosts, async |roles| self.restart(roles).await).await;
         all_or_none(results, &format!("the cluster has the new data format, but a host has not: {CONTINUE}")).map(drop)
-    }
-}
-
-/// False if the control nodes that answer have another data format than this program.
-pub(super) async fn has_current_format(client: &Client) -> Result<bool, ClientError> {
-    match client.cluster().await {
-        Err(ClientError::Problem(problem)) if problem.is(ErrorCode::RequestFormat) => Ok(false),
-        result => result.map(|_| true),
     }
 }
