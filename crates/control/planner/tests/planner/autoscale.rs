@@ -156,6 +156,8 @@ fn the_scale_is_kept_when_the_manifest_changes() {
     assert_eq!(world.deployment(new).desired_replicas(), 6, "the new limits apply");
     let plain = world.create(needs(worker("w", 3), 1000, 1));
     assert_eq!(world.deployment(plain).desired_replicas(), 3);
+    // During the update, the next version would continue from the old one.
+    world.run_for(30);
     let again = world.create(scaled(2, 1, 6));
     assert_eq!(world.deployment(again).desired_replicas(), 2, "the deployment had no scale");
 }

@@ -218,6 +218,7 @@ fn an_update_waits_for_the_capacity_of_an_instance_that_was_stopped_before_its_s
     world.settle();
     let new = world.create(needs(gated("db", 3, "v2"), 3000, 0));
     world.settle();
+    world.prepare_all(new);
     assert_eq!(world.instances(old).iter().filter(|i| i.goal > Goal::Run).count(), 1, "one stop frees enough capacity");
     world.run_for(40);
     assert_eq!(world.live(new).len(), 3);

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use ring_state::{Command, DeploymentChange as Done, NodeUpdate, RejectionReason, may_run};
+use ring_state::{Command, DeploymentChange as Done, NodeUpdate, RejectionReason, may_start};
 use ring_types::{
     Condition, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeId, NodeStatus, Port, Protocol, Span,
     Specification, StartFailure, StopCause, UnknownExit,
 };
 
-use crate::rollouts::{create_ready, make_ready, remove_stopped, wanted};
+use crate::rollouts::{create_ready, make_ready, remove_stopped, startable, wanted};
 use crate::world::{World, gated, needs, worker};
 
 fn port(published: u16) -> Vec<Port> {
@@ -29,10 +29,10 @@ fn ready_count(world: &World) -> u32 {
     world.state.deployments().map(|d| world.state.serving_count(d)).sum()
 }
 
-/// Returns the number of live instances of all versions on each node.
+/// Returns the number of instances of all versions that can run on each node.
 fn by_node(world: &World) -> BTreeMap<NodeId, u32> {
     let mut found = BTreeMap::new();
-    for instance in world.state.instances().filter(|i| may_run(i)) {
+    for instance in world.state.instances().filter(|i| may_start(i)) {
         *found.entry(instance.node).or_default() += 1;
     }
     found
@@ -45,6 +45,7 @@ fn run_update(world: &mut World, old: DeploymentId, new: DeploymentId, check: im
         world.settle();
         least = least.min(ready_count(world));
         check(world);
+        world.prepare_all(new);
         remove_stopped(world, old);
         least = least.min(ready_count(world));
         check(world);
@@ -63,10 +64,17 @@ fn half_updated() -> (World, DeploymentId, DeploymentId) {
     let mut world = World::with_nodes(2);
     let old = create_ready(&mut world, ported(2, "v1"));
     let new = world.create(ported(2, "v2"));
-    world.settle();
+    prepare_next(&mut world, new);
     remove_stopped(&mut world, old);
     make_ready(&mut world, new);
+    prepare_next(&mut world, new);
     (world, old, new)
+}
+
+/// Prepares the instance on hold, so that an old one can stop for it.
+fn prepare_next(world: &mut World, new: DeploymentId) {
+    world.settle();
+    assert_eq!(world.prepare_all(new), 1);
 }
 
 fn check_one_per_node(world: &World) {
@@ -92,10 +100,12 @@ fn where_no_host_has_the_port_free_one_at_a_time_is_replaced() {
         let old = create_ready(&mut world, ported(hosts, "v1"));
         let new = world.create(ported(hosts, "v2"));
         world.settle();
-        assert_eq!((wanted(&world, old) as u32, wanted(&world, new)), (hosts - 1, 0), "one old instance stops first");
+        assert_eq!(wanted(&world, old) as u32, hosts, "the new instance is prepared first");
+        prepare_next(&mut world, new);
+        assert_eq!((wanted(&world, old) as u32, startable(&world, new)), (hosts - 1, 0), "one old instance stops first");
         let gone = world.live(old).into_iter().find(|i| i.goal > Goal::Run).unwrap();
         assert_eq!(gone.stop_cause, Some(StopCause::MakesRoom));
-        assert_eq!((world.deployment(new).placement_failure.clone(), world.live(new).len()), (None, 0), "the update only waits");
+        assert_eq!((world.deployment(new).placement_failure.clone(), world.live(new).len()), (None, 1), "the update only waits");
         remove_stopped(&mut world, old);
         assert_eq!(world.live(new)[0].node, gone.node, "the new instance uses the same node");
         assert_eq!(wanted(&world, old) as u32, hosts - 1, "the old version starts no replacement");
@@ -112,6 +122,7 @@ fn a_restart_with_published_ports_replaces_one_instance_at_a_time() {
     assert_eq!(outcome.outcome, Done::Updated(old));
     for _ in 0..8 {
         world.settle();
+        world.prepare_all(outcome.id);
         make_ready(&mut world, outcome.id);
         assert!(ready_count(&world) >= 1);
         world.advance(Span::seconds(11));
@@ -130,12 +141,12 @@ fn only_eligible_hosts_count() {
     let old = create_ready(&mut world, ported(2, "v1"));
     world.node("small", 10, 10, &[]);
     let new = world.create(needs(ported(2, "v2"), 100, 100));
-    world.settle();
-    assert_eq!((wanted(&world, old), wanted(&world, new)), (1, 0));
+    prepare_next(&mut world, new);
+    assert_eq!((wanted(&world, old), startable(&world, new)), (1, 0));
     let cordoned = world.node("third", 4000, 8000, &[]);
     world.settle();
     remove_stopped(&mut world, old);
-    assert_eq!(wanted(&world, new), 1, "the new instance uses the third node or that of the old one");
+    assert_eq!(startable(&world, new), 1, "the new instance uses the third node or that of the old one");
     assert!(world.state.node(cordoned).is_some());
 }
 
@@ -174,8 +185,8 @@ fn unready_instances_are_stopped_first() {
     let old = create_ready(&mut world, ported(2, "v1"));
     let first = world.live(old).into_iter().min_by_key(|i| i.slot).unwrap();
     world.health(first.id, false, &[]);
-    world.create(ported(2, "v2"));
-    world.settle();
+    let new = world.create(ported(2, "v2"));
+    prepare_next(&mut world, new);
     let gone = world.live(old).into_iter().find(|i| i.goal > Goal::Run).unwrap();
     assert_eq!(gone.id, first.id);
 }
@@ -202,8 +213,9 @@ fn no_instance_stops_while_another_is_missing() {
 fn a_new_leader_stops_no_instances_before_nodes_report() {
     let mut world = World::with_nodes(1);
     let old = create_ready(&mut world, ported(1, "v1"));
-    world.create(ported(1, "v2"));
+    let new = world.create(ported(1, "v2"));
     world.leading_since = world.now;
+    prepare_next(&mut world, new);
     let wake = world.settle().wake_at.unwrap();
     assert_eq!((wake.since(world.now), wanted(&world, old)), (Span::seconds(5), 1));
     world.now = wake;
@@ -217,7 +229,7 @@ fn the_old_version_comes_back_when_the_new_one_does_not_start() {
     let mut world = World::with_nodes(1);
     let old = create_ready(&mut world, ported(1, "v1"));
     let new = world.create(ported(1, "v2"));
-    world.settle();
+    prepare_next(&mut world, new);
     remove_stopped(&mut world, old);
     world.fail_start(world.live(new)[0].id, StartFailure::ImageNotFound);
     world.settle();
@@ -225,7 +237,7 @@ fn the_old_version_comes_back_when_the_new_one_does_not_start() {
     make_ready(&mut world, old);
     assert_eq!(ready_count(&world), 1);
     world.now = world.settle().wake_at.unwrap();
-    world.settle();
+    prepare_next(&mut world, new);
     assert_eq!(wanted(&world, old), 0, "the old instance stops for the next start of the new one");
     remove_stopped(&mut world, old);
     world.run(world.live(new)[0].id);
@@ -275,6 +287,7 @@ fn a_third_version_gets_the_capacity_of_the_second() {
         world.settle();
         assert!(ready_count(&world) >= 1, "{}", ready_count(&world));
         check_one_per_node(&world);
+        world.prepare_all(third);
         remove_stopped(&mut world, first);
         remove_stopped(&mut world, second);
         make_ready(&mut world, first);
@@ -328,7 +341,7 @@ fn an_instance_that_crashes_during_the_update_comes_back() {
     let mut world = World::with_nodes(2);
     let old = create_ready(&mut world, limited(2, "v1", 1));
     let new = world.create(limited(2, "v2", 1));
-    world.settle();
+    prepare_next(&mut world, new);
     remove_stopped(&mut world, old);
     let left = world.live(old)[0].clone();
     world.end(left.id, ExitOutcome::Code(1));

@@ -4,7 +4,7 @@ use ring_state::{Command, DeploymentChange};
 use ring_types::DeploymentStatus::{Completed, Failed, Pending, Running};
 use ring_types::ExitOutcome::{self, Code, Unknown};
 use ring_types::RestartOn::{self, Always, Failure, Never};
-use ring_types::{DependencySpec, NodeStatus, Prerequisite, Reason, Span, Specification, StartFailure, UnknownExit};
+use ring_types::{DependencySpec, NodeStatus, Obstacle, Prerequisite, Reason, Span, Specification, StartFailure, UnknownExit};
 
 use crate::data_world::with_folder;
 use crate::world::{DEADLINE, World, gated, worker};
@@ -191,20 +191,19 @@ fn the_deadline_of_an_update_pauses_for_a_worker_that_has_to_complete() {
 
 #[test]
 fn only_a_permanent_start_failure_ends_an_update_before_its_deadline() {
-    for (cause, message, is_permanent) in [
-        (StartFailure::FileSystem, "both have changed the file; set `upload.changes`", true),
-        (StartFailure::Create, "unable to find user ghost", true),
-        (StartFailure::FileSystem, "no space left on device", false),
+    for (cause, obstacle, is_permanent) in [
+        (StartFailure::FileSystem, Obstacle::UploadConflict, true),
+        (StartFailure::Create, Obstacle::UnknownUser, true),
+        (StartFailure::FileSystem, Obstacle::Other, false),
     ] {
         let mut world = World::running(seed(Never, 1), 2);
         let old = world.db();
         let new = world.change(Specification { image: "v2".into(), ..seed(Never, 1) }, false).id;
         world.settle();
         let instance = world.live(new)[0].id;
-        world.claim(instance);
-        world.end(instance, ExitOutcome::NotStarted { cause, message: message.to_owned() });
+        world.obstruct(instance, cause, obstacle);
         world.settle();
-        assert_eq!(world.deployment(new).status == Failed, is_permanent, "{message}");
+        assert_eq!(world.deployment(new).status == Failed, is_permanent, "{obstacle:?}");
         assert_eq!(world.live(old).len(), 1);
     }
 }

@@ -2,7 +2,8 @@
 
 use ring_state::{Command, DeploymentChange, InstanceReport};
 use ring_types::{
-    DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeStatus, Port, Protocol, Span, Specification, StartFailure, VolumeKind,
+    DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeStatus, Obstacle, Port, Protocol, Span, Specification, StartFailure,
+    VolumeKind,
 };
 
 use crate::data_world::{mount, with_folder};
@@ -268,9 +269,7 @@ fn an_empty_start_after_missing_data_stays_with_the_remaining_data() {
         };
         world.end(world.slots()[&0].id, ExitOutcome::Code(1));
         let (blocked, _) = next_instance(&mut world);
-        world.claim(blocked);
-        let message = "the data is missing: run `ring start ns/db --empty`".to_owned();
-        world.end(blocked, ExitOutcome::NotStarted { cause: StartFailure::FileSystem, message });
+        world.obstruct(blocked, StartFailure::FileSystem, Obstacle::DataMissing);
         world.start_empty(None).unwrap();
         for _ in 0..3 {
             let (next, on) = next_instance(&mut world);

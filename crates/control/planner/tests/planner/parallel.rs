@@ -110,15 +110,6 @@ fn the_largest_job_fills_several_plans() {
 }
 
 #[test]
-fn an_old_agent_gets_no_index_but_still_gets_other_jobs() {
-    let mut world = World::with_nodes(1);
-    let (parallel, single) = (world.create(spec(2, 2, None)), world.create(job("single")));
-    world.settle();
-    assert!(world.deployment(parallel).message.contains("agent release too old"));
-    assert_eq!(world.live(single).len(), 1);
-}
-
-#[test]
 fn a_changed_parallelism_keeps_the_results_of_the_indexes() {
     let (mut world, id) = create(spec(8, 1, None));
     world.settle();

@@ -229,7 +229,12 @@ pub(crate) fn within_capacity(world: &World) -> Result<(), TestCaseError> {
             held.memory.0 -= memory.0;
         }
         let capacity = node.info.capacity;
-        prop_assert!(held.cpu <= capacity.cpu && held.memory <= capacity.memory, "the node exceeds its capacity: {:?}", held);
+        prop_assert!(
+            held.cpu <= capacity.cpu && held.memory <= capacity.memory,
+            "the node exceeds its capacity: {:?} {:?}",
+            held,
+            world.state.instances_on(node.id).map(|i| (i.deployment.0.as_u128(), i.state, i.goal, i.hold)).collect::<Vec<_>>()
+        );
     }
     Ok(())
 }

@@ -20,9 +20,10 @@ pub(crate) fn create_ready(world: &mut World, spec: Specification) -> Deployment
     id
 }
 
-/// Runs the new instances of a deployment and makes them ready. Returns their number.
+/// Runs the new instances of a deployment that are not on hold, and makes them ready. Returns their number.
 pub(crate) fn make_ready(world: &mut World, id: DeploymentId) -> usize {
-    let new: Vec<_> = world.live(id).into_iter().filter(|i| i.state < InstanceState::Running && i.goal == Goal::Run).collect();
+    let new: Vec<_> =
+        world.live(id).into_iter().filter(|i| i.state < InstanceState::Running && i.goal == Goal::Run && !i.hold).collect();
     for instance in &new {
         world.run(instance.id);
         world.health(instance.id, true, &[]);
@@ -51,6 +52,11 @@ pub(crate) fn remove_stopped(world: &mut World, id: DeploymentId) {
 
 fn may_run(world: &World, id: DeploymentId) -> usize {
     world.state.instances_of(id).filter(|i| ring_state::may_run(i)).count()
+}
+
+/// The number of wanted instances that are not on hold.
+pub(crate) fn startable(world: &World, id: DeploymentId) -> usize {
+    world.live(id).iter().filter(|i| i.goal == Goal::Run && !i.hold).count()
 }
 
 pub(crate) fn wanted(world: &World, id: DeploymentId) -> usize {
@@ -392,11 +398,13 @@ fn an_exclusive_worker_is_replaced_without_overlap() {
         world.settle();
         world.run_all(old);
         let outcome = world.change(after, force);
-        assert_eq!(outcome.outcome, Done::Replaced(old));
+        assert_eq!(outcome.outcome, Done::Updated(old));
         world.settle();
-        assert_eq!((wanted(&world, old), wanted(&world, outcome.id)), (0, 0), "the old version stops first");
+        assert_eq!((startable(&world, old), startable(&world, outcome.id)), (1, 0), "the new version is prepared first");
+        world.prepare_all(outcome.id);
+        assert_eq!((startable(&world, old), startable(&world, outcome.id)), (0, 0), "the old version stops first");
         remove_stopped(&mut world, old);
-        assert_eq!(wanted(&world, outcome.id), 1);
+        assert_eq!(startable(&world, outcome.id), 1);
     }
 }
 
@@ -409,10 +417,12 @@ fn replacing_during_an_update_waits_for_both_sides() {
     make_ready(&mut world, new);
     let forced = world.change(gated("w", 1, "v3"), true);
     world.settle();
+    world.prepare_all(forced.id);
     remove_stopped(&mut world, new);
-    assert_eq!(wanted(&world, forced.id), 0, "the first version still runs");
+    assert_eq!(startable(&world, forced.id), 0, "the first version still runs");
     remove_stopped(&mut world, old);
-    assert_eq!(wanted(&world, forced.id), 1);
+    assert_eq!(startable(&world, forced.id), 1);
+    world.run_for(10);
     assert!(world.state.deployment(old).is_none() && world.state.deployment(new).is_none());
 }
 

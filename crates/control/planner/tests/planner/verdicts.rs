@@ -243,12 +243,12 @@ fn an_unchanged_smoke_test_runs_again_for_each_new_version() {
 }
 
 #[test]
-fn the_obstacle_of_a_start_decides_and_only_older_agents_need_its_text() {
+fn the_obstacle_of_a_start_decides_and_never_its_text() {
     let cases = [
         (Some(Obstacle::DataMissing), "no such folder", (Phase::NeedsUser, Some(Cause::DataMissing))),
         (Some(Obstacle::UnknownUser), "another wording", (Phase::Failed, Some(Cause::UnknownUser))),
         (Some(Obstacle::Other), "cannot read /srv/--empty", progressing(Cause::StartFailed)),
-        (None, "restore it, or start with --empty", (Phase::NeedsUser, Some(Cause::DataMissing))),
+        (None, "restore it, or start with --empty", progressing(Cause::StartFailed)),
     ];
     for (obstacle, message, expected) in cases {
         let mut world = World::with_nodes(1);

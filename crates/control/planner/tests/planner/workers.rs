@@ -1,5 +1,6 @@
 //! Tests workers.
 
+use crate::rollouts::startable;
 use ring_state::Command;
 use ring_types::{
     Condition, DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeStatus, OnNodeLoss, Reason, Span, Specification,
@@ -219,12 +220,14 @@ fn a_replacement_starts_when_the_old_one_has_stopped() {
     let new = world.create(Specification { image: "other".to_owned(), ..worker("w", 2) });
     assert_ne!(old, new);
     world.settle();
-    assert!(world.live(new).is_empty());
+    assert_eq!(world.prepare_all(new), 2);
+    assert_eq!(startable(&world, new), 0);
     for instance in world.live(old) {
+        assert!(instance.goal > Goal::Run);
         world.end(instance.id, ExitOutcome::Code(0));
     }
     world.settle();
-    assert_eq!(world.live(new).len(), 2);
+    assert_eq!(startable(&world, new), 2);
 }
 
 #[test]

@@ -10,8 +10,8 @@ use ring_state::{
 };
 use ring_types::{
     CheckAction, CheckSpec, Cpu, DeploymentId, ExitOutcome, ExitStatus, FailingCheck, Goal, Health, InstanceId, InstanceState,
-    Kind, Memory, Name, NodeCapacity, NodeId, NodeInfo, NodeStatus, Probe, RequestId, Revision, RuntimeKind, RuntimeReport, Span,
-    Specification, StartFailure, StopCause, Timestamp,
+    Kind, Memory, Name, NodeCapacity, NodeId, NodeInfo, NodeStatus, Obstacle, Probe, RequestId, Revision, RuntimeKind,
+    RuntimeReport, Span, Specification, StartFailure, StopCause, Timestamp,
 };
 use uuid::Uuid;
 
@@ -321,6 +321,15 @@ impl World {
     pub(crate) fn fail_start(&mut self, id: InstanceId, cause: StartFailure) {
         self.claim(id);
         self.end(id, ExitOutcome::NotStarted { cause, message: "simulated failure".to_owned() });
+    }
+
+    /// Reports a failed start with its obstacle.
+    pub(crate) fn obstruct(&mut self, id: InstanceId, cause: StartFailure, obstacle: Obstacle) {
+        self.claim(id);
+        let outcome = ExitOutcome::NotStarted { cause, message: "simulated failure".to_owned() };
+        let node = self.state.instance(id).unwrap().node;
+        let exit = Some(ExitStatus { outcome, started_at: None, finished_at: self.now, node });
+        self.send_report(InstanceReport { exit, obstacle: Some(obstacle), ..InstanceReport::new(id, InstanceState::Exited) });
     }
 
     pub(crate) fn removed(&mut self, id: InstanceId) {
