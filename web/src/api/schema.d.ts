@@ -11,13 +11,12 @@ export interface components {
             copy?: string | null;
             undo?: boolean;
         };
-        Applied: {
+        Applied: components["schemas"]["Warnings"] & {
             id: components["schemas"]["Id"];
             label: string;
             name: string;
             namespace: string;
             outcome: components["schemas"]["ApplyOutcome"];
-            warnings?: string[];
         };
         AppliedRelease: {
             created: boolean;
@@ -26,23 +25,20 @@ export interface components {
             namespace: string;
             number: number;
         };
-        AppliedSecret: {
+        AppliedSecret: components["schemas"]["Warnings"] & {
             changed: boolean;
             name: string;
             namespace: string;
-            warnings?: string[];
         };
-        ApplyAnswer: components["schemas"]["ApplyDetails"] | components["schemas"]["PlanDetails"];
-        ApplyDetails: components["schemas"]["ApplyReply"] & {
-            release?: components["schemas"]["AppliedRelease"] | null;
-            reruns?: components["schemas"]["Id"][] | null;
-            secrets?: components["schemas"]["AppliedSecret"][];
-        };
+        ApplyAnswer: components["schemas"]["ApplyReply"] | components["schemas"]["PlanReply"];
         ApplyOutcome: "created" | "updated" | "replaced" | "restored" | "unchanged";
         ApplyReply: {
             deployments: components["schemas"]["Applied"][];
             outdated?: components["schemas"]["Outdated"][];
+            release?: components["schemas"]["AppliedRelease"] | null;
+            reruns?: components["schemas"]["Id"][] | null;
             revision: number;
+            secrets?: components["schemas"]["AppliedSecret"][];
         };
         ApplyRequest: components["schemas"]["Manifest"] | components["schemas"]["ManifestDeployment"];
         AuditEntry: {
@@ -147,7 +143,7 @@ export interface components {
             replicas: number;
             requests: number;
         };
-        Cause: "starting" | "running" | "queued" | "dependency" | "predecessor" | "no_capacity" | "unproven" | "updating" | "crashing" | "unhealthy" | "start_failed" | "node_unreachable" | "no_node" | "dependency_missing" | "dependency_failed" | "reference_missing" | "promotion" | "too_large" | "exited" | "node_lost" | "invalid_schedule" | "update_failed" | "stopped" | "deleted" | "scheduled" | "scaled_to_zero" | "data_missing" | "unknown_user" | "upload_conflict" | "pulling" | "other";
+        Cause: "starting" | "running" | "queued" | "dependency" | "predecessor" | "no_capacity" | "unproven" | "updating" | "crashing" | "unhealthy" | "start_failed" | "node_unreachable" | "no_node" | "dependency_missing" | "dependency_failed" | "reference_missing" | "promotion" | "too_large" | "exited" | "node_lost" | "invalid_schedule" | "update_failed" | "stopped" | "deleted" | "scheduled" | "scaled_to_zero" | "data_missing" | "unknown_user" | "upload_conflict" | "pulling";
         Certificate: {
             error?: string | null;
             host: string;
@@ -174,17 +170,6 @@ export interface components {
             revoke_tokens?: boolean;
             role?: components["schemas"]["Role"] | null;
             username?: string | null;
-        };
-        CheckAction: "restart" | "stop" | "alert";
-        CheckKind: {
-            port: number;
-            type: "tcp";
-        } | {
-            type: "http";
-            url: string;
-        } | {
-            command: string;
-            type: "command";
         };
         ClusterBackup: {
             keep_daily?: number;
@@ -348,6 +333,13 @@ export interface components {
             node?: string | null;
             source?: string | null;
         };
+        CreateWebhook: {
+            events?: string[];
+            format?: string | null;
+            namespaces?: string[];
+            secret?: string | null;
+            url: string;
+        };
         DeleteBackups: {
             backups?: string[];
             force?: boolean;
@@ -372,19 +364,15 @@ export interface components {
             state: components["schemas"]["DeliveryState"];
         };
         DeliveryState: "pending" | "dead";
-        Dependency: {
-            condition: components["schemas"]["DependencyCondition"];
-            deployment: string;
-        };
-        DependencyCondition: "completed" | "running";
-        Deployment: components["schemas"]["DeploymentOptions"] & {
+        Deployment: components["schemas"]["DeploymentOptions"] & components["schemas"]["Warnings"] & {
             allow_from?: string[];
+            anonymous_volumes?: string[];
             autoscale?: components["schemas"]["Autoscale"] | null;
             command?: string[];
             conditions?: components["schemas"]["Condition"][];
             config?: components["schemas"]["ImageConfig"];
             created_at: components["schemas"]["Timestamp"];
-            depends_on?: components["schemas"]["Dependency"][];
+            depends_on?: components["schemas"]["ManifestDependency"][];
             desired_replicas: number;
             environment?: {
                 [key: string]: components["schemas"]["EnvValue"];
@@ -401,6 +389,7 @@ export interface components {
             labels?: {
                 [key: string]: string;
             };
+            manifest?: components["schemas"]["ManifestDeployment"] | null;
             message?: string | null;
             name: string;
             namespace: string;
@@ -410,8 +399,10 @@ export interface components {
             placement?: components["schemas"]["Placement"];
             placement_blocked?: boolean;
             ports?: components["schemas"]["Port"][];
+            previous?: components["schemas"]["PreviousVersion"] | null;
             ready_replicas?: number | null;
-            reason?: string | null;
+            reason?: components["schemas"]["Reason"] | null;
+            release?: string | null;
             replicas: number;
             resources?: components["schemas"]["Resources"];
             restart?: components["schemas"]["RestartPolicy"];
@@ -425,17 +416,10 @@ export interface components {
             stop_on_disconnect?: components["schemas"]["Duration"] | null;
             timeout?: components["schemas"]["Duration"] | null;
             updated_at: components["schemas"]["Timestamp"];
+            verdict?: components["schemas"]["Verdict"];
             version?: number;
             virtual_ip?: string | null;
-            volumes?: components["schemas"]["Mount"][];
-        };
-        DeploymentDetails: components["schemas"]["Deployment"] & {
-            anonymous_volumes?: string[];
-            manifest?: components["schemas"]["ManifestDeployment"] | null;
-            previous?: components["schemas"]["PreviousVersion"] | null;
-            release?: string | null;
-            verdict?: components["schemas"]["Verdict"] | null;
-            warnings?: string[];
+            volumes?: components["schemas"]["ManifestMount"][];
         };
         DeploymentEvent: {
             deployment_id: components["schemas"]["Id"];
@@ -466,7 +450,7 @@ export interface components {
             max_failed?: number | null;
             parallelism?: number | null;
             read_only?: boolean;
-            routes?: components["schemas"]["RouteSpec"][];
+            routes?: components["schemas"]["ManifestRoute"][];
             schedule?: components["schemas"]["ScheduleSpec"] | null;
             shm_size?: components["schemas"]["Memory"] | null;
             sysctls?: {
@@ -535,28 +519,25 @@ export interface components {
             missing: components["schemas"]["MissingNode"][];
             requests: components["schemas"]["LoggedRequest"][];
         };
-        FullIngressSettings: components["schemas"]["IngressSettings"] & {
-            takeover_ports?: string | null;
-            tcp_ports?: string | null;
-            trusted_headers?: string[];
-        };
-        FullListedRoute: components["schemas"]["ListedRoute"] & {
-            instance_tls?: boolean;
-            rules?: string[];
-        };
         Health: {
             node?: string;
             status: string;
             version?: string;
         };
-        HealthCheck: components["schemas"]["CheckKind"] & {
-            interval: components["schemas"]["Duration"];
-            min_healthy_time: components["schemas"]["Duration"];
-            on_failure: components["schemas"]["CheckAction"];
-            readiness: boolean;
-            start_period: components["schemas"]["Duration"];
-            threshold: number;
-            timeout: components["schemas"]["Duration"];
+        HealthCheck: {
+            command?: string;
+            interval?: string;
+            min_healthy_time?: string;
+            on_failure?: "restart" | "stop" | "alert";
+            port?: number;
+            program?: string[];
+            readiness?: boolean;
+            start_interval?: string;
+            start_period?: string;
+            threshold?: number;
+            timeout?: string;
+            type: "tcp" | "http" | "command" | "image";
+            url?: string;
         };
         HealthCheckResult: {
             check?: number | null;
@@ -626,7 +607,7 @@ export interface components {
         IndexStatus: "pending" | "active" | "completed" | "failed";
         Ingress: {
             nodes: components["schemas"]["IngressNode"][];
-            settings: components["schemas"]["FullIngressSettings"];
+            settings: components["schemas"]["IngressSettings"];
         };
         IngressNode: {
             address: string;
@@ -645,6 +626,9 @@ export interface components {
             acme_email?: string | null;
             dns_check: boolean;
             proxy_protocol: boolean;
+            takeover_ports?: string | null;
+            tcp_ports?: string | null;
+            trusted_headers?: string[];
             trusted_proxies: string[];
         };
         Instance: {
@@ -706,14 +690,11 @@ export interface components {
             unreadable?: string[];
         };
         Kind: "worker" | "job";
-        ListedDeployment: components["schemas"]["Deployment"] & {
-            verdict?: components["schemas"]["Verdict"] | null;
-            warnings?: string[];
-        };
         ListedRoute: {
             deployment: string;
             deployment_id: components["schemas"]["Id"];
             host?: string | null;
+            instance_tls?: boolean;
             listen?: number | null;
             namespace: string;
             path?: string | null;
@@ -723,6 +704,7 @@ export interface components {
             ready: number;
             redirect?: string | null;
             route: string;
+            rules?: string[];
             source: string;
             tls?: string | null;
         };
@@ -1157,15 +1139,6 @@ export interface components {
             node: string;
             reason: string;
         };
-        Mount: {
-            destination: string;
-            driver: components["schemas"]["VolumeDriver"];
-            key?: string | null;
-            on_change?: components["schemas"]["OnChange"];
-            permission: components["schemas"]["Permission"];
-            source: string;
-            type: components["schemas"]["VolumeKind"];
-        };
         Move: {
             deployment: components["schemas"]["Id"];
             from: string;
@@ -1319,15 +1292,13 @@ export interface components {
             rule: string;
             verifier?: string | null;
         };
-        OnChange: "ignore" | "rollout";
         OnNodeLoss: "reschedule" | "wait" | "fail";
         OnReleaseFailure: "keep" | "rollback";
-        OneOffJob: {
+        OneOffJob: components["schemas"]["Warnings"] & {
             id: components["schemas"]["Id"];
             name: string;
             release?: number | null;
             revision: number;
-            warnings?: string[];
         };
         OpenProblem: {
             cause: string;
@@ -1346,14 +1317,6 @@ export interface components {
             namespace: string;
         };
         Overlap: "skip" | "allow" | "replace" | "queue";
-        OverviewEvent: components["schemas"]["OverviewUpdate"] & {
-            node_problems?: {
-                [key: string]: components["schemas"]["NodeProblem"][];
-            };
-            verdicts?: {
-                [key: string]: components["schemas"]["Verdict"];
-            };
-        };
         OverviewRow: {
             created_at: components["schemas"]["Timestamp"];
             desired: number;
@@ -1370,7 +1333,7 @@ export interface components {
             };
             parent_id?: components["schemas"]["Id"] | null;
             ready: number;
-            reason?: string | null;
+            reason?: components["schemas"]["Reason"] | null;
             restarts: number;
             runtime: components["schemas"]["RuntimeKind"];
             schedule_id?: components["schemas"]["Id"] | null;
@@ -1381,9 +1344,15 @@ export interface components {
         OverviewUpdate: {
             complete: boolean;
             deployments: components["schemas"]["OverviewRow"][];
+            node_problems?: {
+                [key: string]: components["schemas"]["NodeProblem"][];
+            };
             nodes?: components["schemas"]["Node"][] | null;
             removed: components["schemas"]["Id"][];
             revision: number;
+            verdicts?: {
+                [key: string]: components["schemas"]["Verdict"];
+            };
         };
         PathCheck: {
             detail: string;
@@ -1391,7 +1360,6 @@ export interface components {
             path: string;
             remedy?: string | null;
         };
-        Permission: "rw" | "ro";
         Phase: "needs_user" | "done" | "failed" | "progressing";
         Placement: {
             constraints: components["schemas"]["Constraint"][];
@@ -1399,15 +1367,13 @@ export interface components {
             nodes: string[];
             spread: components["schemas"]["Spread"];
         };
-        PlanDetails: components["schemas"]["PlanReply"] & {
-            complete_apply?: boolean;
-            release?: components["schemas"]["AppliedRelease"] | null;
-            reruns?: boolean;
-        };
         PlanReply: {
+            complete_apply?: boolean;
             configs?: components["schemas"]["PlannedConfig"][];
             deployments: components["schemas"]["PlannedDeployment"][];
             namespaces?: components["schemas"]["PlannedNamespace"][];
+            release?: components["schemas"]["AppliedRelease"] | null;
+            reruns?: boolean;
             revision: number;
         };
         PlannedConfig: {
@@ -1416,7 +1382,7 @@ export interface components {
             namespace: string;
             outcome: components["schemas"]["ApplyOutcome"];
         };
-        PlannedDeployment: {
+        PlannedDeployment: components["schemas"]["Warnings"] & {
             changes?: components["schemas"]["FieldChange"][];
             current_id?: components["schemas"]["Id"] | null;
             how?: components["schemas"]["Manner"] | null;
@@ -1425,9 +1391,9 @@ export interface components {
             name: string;
             namespace: string;
             outcome: components["schemas"]["ApplyOutcome"];
+            pace?: string | null;
             placement?: components["schemas"]["PlannedInstance"][];
             waits_for?: string | null;
-            warnings?: string[];
         };
         PlannedInstance: {
             node?: string | null;
@@ -1519,6 +1485,7 @@ export interface components {
             duration: components["schemas"]["Duration"];
             target: string;
         };
+        Reason: "exit_code" | "signal" | "oom_killed" | "timeout" | "max_failed" | "cancelled" | "replaced" | "drained" | "disconnected" | "unhealthy" | "stopped_by_check" | "host_shutdown" | "engine_restarted" | "interrupted" | "host_memory" | "client_lost" | "node_lost" | "node_removed" | "ledger_lost" | "instance_vanished" | "vm_lost" | "host_restarted" | "cluster_restored" | "unknown" | "image_not_found" | "image_pull" | "create" | "network" | "config" | "file_system" | "node_gone" | "other" | "not_placed" | "insufficient_resources" | "no_matching_node" | "runtime_unavailable" | "replacing" | "queued" | "dependency_waiting" | "dependency_missing" | "dependency_failed" | "volume_outdated" | "drill" | "unproven" | "stopped" | "scaled_to_zero" | "scheduled" | "suspended" | "schedule" | "rolling_out" | "canary_waiting" | "canary_observing" | "keeping_previous" | "rollout_deadline" | "route_not_moved" | "canary_errors" | "canary_unobserved" | "crash_loop_back_off" | "create_container_error" | "config_error" | "file_system_error";
         Rebalance: {
             moves: components["schemas"]["Move"][];
             revision?: number;
@@ -1549,12 +1516,11 @@ export interface components {
             status: components["schemas"]["ReleaseStatus"];
             watched_until?: components["schemas"]["Timestamp"] | null;
         };
-        ReleaseChange: {
+        ReleaseChange: components["schemas"]["Warnings"] & {
             effect: components["schemas"]["ReleaseEffect"];
             fields?: components["schemas"]["FieldChange"][];
             name: string;
             object: components["schemas"]["ReleaseObject"];
-            warnings?: string[];
         };
         ReleaseDetails: components["schemas"]["Release"] & {
             manifest?: Record<string, unknown>;
@@ -1616,21 +1582,6 @@ export interface components {
             to?: number | null;
         };
         RolloutPhase: "progressing" | "completed" | "failed";
-        RouteProtocol: "http" | "h2c" | "tcp";
-        RouteSpec: {
-            certificate?: string | null;
-            host?: string | null;
-            https_redirect?: boolean | null;
-            listen?: number | null;
-            path?: string | null;
-            port?: number | null;
-            protocol?: components["schemas"]["RouteProtocol"] | null;
-            proxy_protocol?: boolean | null;
-            redirect?: string | null;
-            strip_path?: boolean | null;
-            timeout?: components["schemas"]["Duration"] | null;
-            tls?: boolean | null;
-        };
         RouteTraffic: {
             deployment: string;
             errors_per_second: number;
@@ -1671,9 +1622,6 @@ export interface components {
         ScaleDeployment: {
             replicas: number;
         };
-        ScaledDeployment: components["schemas"]["Deployment"] & {
-            warnings?: string[];
-        };
         Schedule: {
             cron: string;
             id: components["schemas"]["Id"];
@@ -1690,7 +1638,7 @@ export interface components {
             id: components["schemas"]["Id"];
             manual: boolean;
             name: string;
-            reason?: string | null;
+            reason?: components["schemas"]["Reason"] | null;
             scheduled_at: components["schemas"]["Timestamp"];
             status: components["schemas"]["DeploymentStatus"];
         };
@@ -1808,7 +1756,7 @@ export interface components {
             seconds: number;
             silent_nodes?: string[];
         };
-        Transfer: {
+        Transfer: components["schemas"]["Warnings"] & {
             backup?: string | null;
             bytes: number;
             created_at: components["schemas"]["Timestamp"];
@@ -1825,7 +1773,6 @@ export interface components {
             to: string;
             total_bytes: number;
             volumes: string[];
-            warnings?: string[];
         };
         TransferKind: "move" | "import" | "backup" | "restore";
         TransferLeader: {
@@ -1959,7 +1906,6 @@ export interface components {
             version?: number;
         };
         VolumeDriver: "local" | "nfs";
-        VolumeKind: "bind" | "volume" | "config" | "secret";
         VolumeStatus: {
             backup?: components["schemas"]["BackupStatus"] | null;
             backup_mode?: components["schemas"]["BackupMode"] | null;
@@ -1973,6 +1919,15 @@ export interface components {
             unconfirmed?: boolean;
             used?: boolean;
         };
+        WarningDetails: {
+            kind: components["schemas"]["WarningKind"];
+            subject?: string | null;
+        };
+        WarningKind: "ignored_field" | "schedule_step" | "missing_secret" | "missing_object" | "removal" | "placement" | "resources" | "anonymous_volume" | "data" | "backup" | "image" | "update" | "replaced_secret" | "not_restored" | "hidden" | "other";
+        Warnings: {
+            warning_details?: components["schemas"]["WarningDetails"][];
+            warnings?: string[];
+        };
         Webhook: {
             created_at?: components["schemas"]["Timestamp"] | null;
             created_by?: string;
@@ -1982,22 +1937,13 @@ export interface components {
             dropped?: number;
             dropped_at?: components["schemas"]["Timestamp"] | null;
             events: string[];
+            format?: string | null;
             id: components["schemas"]["Id"];
+            namespaces?: string[];
             pending?: number;
             secret?: string | null;
             url: string;
             version?: number;
-        };
-        WebhookDetails: components["schemas"]["Webhook"] & {
-            format?: string | null;
-            namespaces?: string[];
-        };
-        WebhookRequest: {
-            events?: string[];
-            format?: string | null;
-            namespaces?: string[];
-            secret?: string | null;
-            url: string;
         };
     };
     responses: never;

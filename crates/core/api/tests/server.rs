@@ -53,6 +53,8 @@ impl Server {
 
 /// A client for a list of addresses.
 pub(crate) fn client(hosts: &str) -> Client {
+    // Another test of this process can have installed it.
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     Client::new(Hosts::parse(hosts, "http", 3030).unwrap(), Some("token".to_owned()), ClientTimeouts::default()).unwrap()
 }
 

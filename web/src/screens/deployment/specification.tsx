@@ -21,7 +21,7 @@ const list = <T,>(items: T[] | undefined, show: (item: T) => ComponentChildren) 
 function address({ host, path, tls, listen }: Api["ManifestRoute"]) {
   if (!host) return `TCP port ${listen} of the ingress nodes`;
   const url = `${tls === false ? "http" : "https"}://${host}${path ?? ""}`;
-  return host.includes("*") ? (
+  return url.includes("*") ? (
     url
   ) : (
     <a href={url} target="_blank" rel="noreferrer">

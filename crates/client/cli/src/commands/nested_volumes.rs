@@ -27,8 +27,7 @@ pub(super) async fn warn_in_command(client: &Client, namespace: &Name, volume: &
     let query = DeploymentQuery { namespaces: vec![namespace.to_string()], ..DeploymentQuery::default() };
     let mut omitted = BTreeSet::new();
     for deployment in client.deployments(&query).await.unwrap_or_default() {
-        let mounts: Vec<_> = deployment.volumes.into_iter().map(MountSpec::from).collect();
-        omitted.extend(nested(&mounts, volume));
+        omitted.extend(nested(&deployment.volumes, volume));
     }
     for inner in omitted {
         warn(namespace, volume, &inner, "run the command for that volume too");

@@ -48,7 +48,7 @@ const fn label(reason: &RejectionReason) -> &'static str {
         RejectionReason::NotReady => "not_ready",
         RejectionReason::Cordoned => "cordoned",
         RejectionReason::RuntimeMissing(_) => "runtime",
-        RejectionReason::Constraint(_) => "constraint",
+        RejectionReason::Constraint(_) | RejectionReason::Group(_) => "constraint",
         RejectionReason::Volume { .. } | RejectionReason::Data { .. } | RejectionReason::Writer => "volume",
         RejectionReason::Disk => "disk",
         RejectionReason::Network => "network",

@@ -211,7 +211,5 @@ fn a_node_with_another_format_is_a_problem_with_the_upgrade_as_its_remedy() {
     run(&mut state, 2, Command::RegisterNode { node, boot: RequestId(ID), info });
     let found = problems(&state);
     assert_eq!((found[0].kind.as_str(), found[0].summary.as_str()), ("other_format", "has data format 6"));
-    let symptoms = crate::problems::of_state(&state, Timestamp(2), Default::default());
-    let symptom = symptoms.iter().find(|one| one.kind == ring_types::ProblemKind::NodeFormat).unwrap();
-    assert_eq!(symptom.next_step, "ring host upgrade");
+    assert_eq!(found[0].next_step, "ring host upgrade");
 }

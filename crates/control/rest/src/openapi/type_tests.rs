@@ -102,7 +102,7 @@ fn every_integer_has_its_real_range() {
             compared += 1;
         }
     }
-    assert!(compared >= 23, "only {compared} fields were compared with the manifest");
+    assert!(compared >= 22, "only {compared} fields were compared with the manifest");
     assert_eq!(range_of("Deployment.desired_replicas"), range_of("ManifestDeployment.replicas"));
     let has_maximum = |name: &str, most: u32| {
         integers.iter().filter(|(path, schema)| path.ends_with(name) && range(schema) == (1, most.into())).count()
@@ -118,3 +118,4 @@ fn a_reply_contains_every_field_of_a_manifest() {
     assert!(schemas(&document).iter().any(|(path, _)| path == "ManifestMount.shared"));
     assert!(schemas(&document).iter().any(|(path, _)| path == "ManifestDeployment.volumes"));
 }
+

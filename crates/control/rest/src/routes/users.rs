@@ -6,7 +6,7 @@ use axum::extract::{ConnectInfo, State as Shared};
 use ring_api::errors::ErrorCode;
 use ring_api::model::{self, ChangePassword, ChangeUser, CreateUser, ObjectReply, RevisionReply};
 use ring_ca::ids;
-use ring_state::{Command, Role, State, UserUpdate};
+use ring_state::{Command, Role, UserUpdate};
 use ring_store::Committed;
 use ring_types::UserId;
 use utoipa_axum::router::UtoipaMethodRouter;

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use reqwest::{Method, Response, StatusCode};
 use ring_types::DataFormat;
+use url::Url;
 
 use super::send::{AttemptError, Request, check_status, connection_error, has_media_type};
 use super::{Client, ClientError};
@@ -39,7 +40,12 @@ impl Client {
         if !self.checks_format || self.matching.lock().contains(&host) {
             return Ok(());
         }
-        let sent = self.request_builder(&request, url).timeout(self.timeouts.attempt).send().await;
+        // Most calls end above, so the request must not enlarge the future of each.
+        Box::pin(self.request_format(&request, host, url)).await
+    }
+
+    async fn request_format(&self, request: &Request<'_>, host: String, url: Url) -> Result<(), AttemptError> {
+        let sent = self.request_builder(request, url).timeout(self.timeouts.attempt).send().await;
         let response = sent.map_err(|error| connection_error(&host, &error))?;
         let response = self.check_response(&host, response).await?;
         // Only a connection without an unread body can carry the next request.

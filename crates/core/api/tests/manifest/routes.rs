@@ -42,7 +42,7 @@ fn the_routes_of_a_reply_are_an_equivalent_manifest() {
         "{host: a.test, path: /a, redirect: 'https://a.test/ab'}, {host: b.test, redirect: 'https://b.test:8443'}",
     ] {
         let spec = deployment(&format!("routes: [{routes}]")).spec;
-        let reply = serde_json::to_string(&DeploymentOptions::from(&spec).routes).unwrap();
+        let reply = serde_json::json!(DeploymentOptions::from(&spec))["routes"].to_string();
         assert_eq!(deployment(&format!("routes: {reply}")).spec, spec);
     }
 }
