@@ -24,7 +24,7 @@ fn every_module_is_documented() {
 
 #[test]
 fn links_between_documents_have_targets() {
-    let mut pages = ["README.md", "CONTRIBUTING.md", "SECURITY.md"].map(|page| root().join(page)).to_vec();
+    let mut pages = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"].map(|page| root().join(page)).to_vec();
     collect_pages(&root().join("docs"), &mut pages);
     collect_pages(&root().join("cluster"), &mut pages);
     let manual = root().join("docs").canonicalize().unwrap();
@@ -119,12 +119,10 @@ fn only_the_upgrade_guide_describes_older_releases() {
     let mut pages = Vec::new();
     collect_pages(&root().join("docs/guides"), &mut pages);
     collect_pages(&root().join("docs/reference"), &mut pages);
-    // The interfaces name the version that each of their parts needs.
-    let allowed = ["upgrade.md", "cli.md", "rest.md", "errors.md", "configuration.md", "manifest.md", "rust-api.md"];
-    for page in pages.iter().filter(|page| !allowed.iter().any(|name| page.ends_with(name))) {
+    for page in pages.iter().filter(|page| !page.ends_with("upgrade.md")) {
         let text = std::fs::read_to_string(page).unwrap().to_lowercase().replace('\n', " ");
         for phrase in ["cluster version", "older release", "earlier release"] {
-            assert!(!text.contains(phrase), "{}: move the note with '{phrase}' to reference/upgrade.md", page.display());
+            assert!(!text.contains(phrase), "{}: move the note with '{phrase}' to CHANGELOG.md", page.display());
         }
     }
 }

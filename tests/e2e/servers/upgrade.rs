@@ -1,11 +1,16 @@
 //! The upgrade from the previous release, by hand and with `ring host upgrade`.
 
+mod by_hand;
+mod writes;
+
 use ring_testkit::lab::{Server, ServerKind};
 use ring_testkit::operator::Operator;
 use ring_testkit::work::{self, Runtime};
 use ring_testkit::{cli, eventually, releases};
+use ring_types::DataFormat;
 use serde_json::json;
 
+use self::writes::under_writes;
 use super::{
     PASSWORD, SOON, Servers, apply, ask, database, database_client, deploy_shop, fails, found, install, join_arguments, on_each,
     polite_job, result, ring, service_pids, set_up, sign_release, succeeds, under_requests, wait_ready, wait_shop, wait_status,
@@ -13,6 +18,7 @@ use super::{
 
 /// Stands for a defect that shows only in the service.
 const BROKEN_PROGRAMS_FAIL: &str = "[Service]\nExecStartPre=/bin/sh -c '! tail -c 6 `command -v ring` | grep -q broken'";
+const CONTROL: (&str, &str) = ("control", "ring-server");
 const RUNNING_PROGRAM: &str = "cksum </proc/$(systemctl show --value -p MainPID ring-server)/exe";
 
 #[test]
@@ -40,8 +46,7 @@ fn the_package_of_the_previous_release_is_upgraded_under_requests() {
             server.ok(&format!("systemctl restart {unit}")).unwrap();
             wait_ready(control, server);
         }
-        let is_raised = |status: serde_json::Value| (status["level"] == status["level_of_release"]).then_some(());
-        eventually(SOON, "the new cluster version", || ring(control, "cluster status").map(is_raised)).unwrap();
+        assert_eq!(ring(control, "cluster status").unwrap()["level"], DataFormat::CURRENT.0);
         assert_eq!(containers(), before);
         agent.reboot().unwrap();
         wait_ready(control, agent);
@@ -50,16 +55,17 @@ fn the_package_of_the_previous_release_is_upgraded_under_requests() {
     assert_eq!(result(control, "migrate"), json!(["failed", "host_shutdown", 0]));
 }
 
-/// Follows the manual of the previous release: s3 has its package, and the others a copy of the program and the units.
+/// Follows the manual of the previous release: s1 and s2 have a copy of the program and the units, and the others its
+/// package. s4 is an agent.
 fn set_up_by_hand(operator: &Operator, all: &[Server]) {
     let copy = "dpkg-deb -x previous.deb old && install old/usr/bin/ring /usr/local/bin/ && \
                 install -m 644 old/usr/lib/systemd/system/ring-[as][ge]*.service /etc/systemd/system/ && systemctl daemon-reload";
     on_each(&all[..2], copy);
-    all[2].ok("dpkg -i previous.deb").unwrap();
+    on_each(&all[2..], "dpkg -i previous.deb");
     found(&all[0]);
-    for server in &all[1..] {
-        let join = format!("ring cluster join {}", join_arguments(&all[0], "control"));
-        set_up(server, &join, "test -s /var/lib/ring/identity/host.json", "ring-server");
+    for (server, (role, unit)) in all[1..].iter().zip([CONTROL, CONTROL, ("agent", "ring-agent")]) {
+        let join = format!("ring cluster join {}", join_arguments(&all[0], role));
+        set_up(server, &join, "test -s /var/lib/ring/identity/host.json", unit);
         wait_ready(&all[0], server);
     }
     let login = all[0].ok("sed -n 's/^To log in: ring //p' setup.log").unwrap();
@@ -67,60 +73,73 @@ fn set_up_by_hand(operator: &Operator, all: &[Server]) {
 }
 
 fn refusals_restart_nothing(operator: &Operator, all: &[Server]) {
-    all[2].ok("systemctl stop ring-server").unwrap();
-    let pids = service_pids(&all[..2]);
-    eventually(SOON, "a silent s3", || Ok((ask(operator, "cluster members")[2]["reachable"] == false).then_some(()))).unwrap();
-    fails(operator, "host upgrade --yes", "control node s3 does not answer, so ring restarts no host");
-    all[2].ok("systemctl start ring-server").unwrap();
-    wait_ready(&all[0], &all[2]);
-    fails(operator, "host reboot --all --allow-downtime --yes", "run first: ring host upgrade");
-    assert_eq!(service_pids(&all[..2]), pids);
+    let pids = service_pids(all);
+    fails(operator, "host upgrade s1 --yes", "a new format needs all hosts");
+    fails(operator, "host reboot --all --allow-downtime --yes", "ring host upgrade");
+    fails(operator, "namespace create too-early", "ring host upgrade");
+    assert_eq!(service_pids(all), pids);
+}
+
+/// The second control node in the order of restarts would complete the majority.
+fn a_broken_program_leaves_the_cluster_as_it_was(operator: &Operator, controls: &[Server]) {
+    let members = ring(&controls[0], "cluster members").unwrap();
+    let followers: Vec<_> = members.as_array().unwrap().iter().filter(|one| one["leader"] != true).collect();
+    let second = followers.iter().filter_map(|one| one["name"].as_str()).max().unwrap();
+    let server = controls.iter().find(|server| server.name() == second).unwrap();
+    server.write("/etc/systemd/system/ring-server.service.d/defect.conf", BROKEN_PROGRAMS_FAIL).unwrap();
+    let programs = on_each(controls, RUNNING_PROGRAM);
+    fails(operator, "host upgrade --from broken --yes", "the cluster keeps its data format");
+    assert_eq!(on_each(controls, RUNNING_PROGRAM), programs);
+    for server in controls {
+        wait_ready(&controls[0], server);
+    }
+    assert_ne!(ask(operator, "cluster status")["level"], DataFormat::CURRENT.0);
 }
 
 #[test]
 fn one_command_upgrades_a_cluster_of_the_previous_release_under_requests_and_writes() {
     let Some(earlier) = releases::previous() else { return };
-    let Some(Servers { all, lab }) = &Servers::start("host-upgrade", ServerKind::Container, 3, Some(&earlier)) else { return };
+    let Some(Servers { all, lab }) = &Servers::start("host-upgrade", ServerKind::Container, 4, Some(&earlier)) else { return };
+    let (controls, agent) = (&all[..3], &all[3]);
     let operator = Operator::new(lab, "operator", all).unwrap();
     set_up_by_hand(&operator, all);
     refusals_restart_nothing(&operator, all);
-    deploy_shop(all);
-    apply(&all[0], [database(&all[1])]);
+    agent.ok("systemctl stop ring-agent").unwrap();
+    let is_down = |node: serde_json::Value| (node["status"] != "ready").then_some(());
+    eventually(SOON, "a silent agent", || ring(&all[0], "node inspect s4").map(is_down)).unwrap();
+    deploy_shop(controls);
+    apply(&all[0], [database(&all[1]), work::on(polite_job("migrate", Runtime::Docker), all[2].name())]);
+    wait_status(&all[0], "migrate", "running");
     let rows = database_client(&all[1]);
     sign_release(&operator, "broken", &cli::binary().unwrap());
-    for server in all {
-        server.write("/etc/systemd/system/ring-server.service.d/defect.conf", BROKEN_PROGRAMS_FAIL).unwrap();
-    }
-    let level = || ask(&operator, "cluster status")["level"].clone();
-    let (containers, programs, pids, old_level) =
-        (on_each(all, "docker ps -q"), on_each(all, RUNNING_PROGRAM), service_pids(all), level());
+    let (containers, programs) = (on_each(controls, "docker ps -q"), on_each(controls, RUNNING_PROGRAM));
 
     under_requests(&all[0], || {
-        fails(&operator, "host upgrade --from broken --yes", "The previous program runs again");
-        assert_eq!(on_each(all, RUNNING_PROGRAM), programs);
-        assert_eq!(service_pids(all).iter().zip(&pids).filter(|(now, before)| now != before).count(), 1);
-
-        let first = operator.start_until("host upgrade --yes", "restarting the control node").unwrap();
-        fails(&operator, "host upgrade --yes", "is changing this host");
-        first.wait_log(": upgraded", SOON).unwrap();
-        first.kill9().unwrap();
-        // All control nodes support the new version after this, and only the hold keeps the old one.
-        let output = succeeds(&operator, "host upgrade s1 s2 --yes") + &succeeds(&operator, "host upgrade s3 --yes");
-        assert!(output.contains("already runs this program"), "{output}");
-        let stays = (0..3).all(|number| {
-            operator.ring.line(&format!("namespace create during-{number}")).unwrap().success() && level() == old_level
+        a_broken_program_leaves_the_cluster_as_it_was(&operator, controls);
+        under_writes(&operator.ring.clone().binary(&earlier), &operator.ring, || {
+            let first = operator.start_until("host upgrade --yes", "restarting the control node").unwrap();
+            fails(&operator, "host upgrade --yes", "is changing this host");
+            first.kill9().unwrap();
+            let resumed = eventually(SOON, "the end of the lock", || {
+                let outcome = operator.run("host upgrade --yes")?;
+                Ok((!outcome.stderr.contains("is changing this host")).then_some(outcome))
+            });
+            let resumed = resumed.unwrap();
+            assert!(!resumed.success() && resumed.stderr.contains("s4 is down and was not upgraded"), "{resumed:?}");
         });
-        assert!(stays);
-        succeeds(&operator, "host upgrade --yes");
     });
 
-    let status = ask(&operator, "cluster status");
-    assert!(status["level"] == status["level_of_release"] && status["level"] != old_level, "{status}");
-    assert_eq!(on_each(all, "docker ps -q"), containers);
-    assert!(on_each(all, RUNNING_PROGRAM).iter().all(|program| !programs.contains(program)));
-    assert_eq!(
-        on_each(all, "systemctl show --value -p Type ring-server; ls /usr/bin/ring /usr/local/bin/ring 2>/dev/null | wc -l"),
-        ["notify\n1"; 3]
-    );
+    assert_eq!(ask(&operator, "cluster status")["level"], DataFormat::CURRENT.0);
+    assert_eq!(on_each(controls, "docker ps -q"), containers);
+    assert!(on_each(controls, RUNNING_PROGRAM).iter().all(|program| !programs.contains(program)));
+    assert_eq!(on_each(controls, "ls /usr/bin/ring /usr/local/bin/ring 2>/dev/null | wc -l"), ["1"; 3]);
     rows.check().unwrap();
+
+    agent.ok("systemctl start ring-agent").unwrap();
+    let status = || operator.run("status").map(|outcome| outcome.stdout + &outcome.stderr);
+    eventually(SOON, "the problem of s4", || Ok(status()?.contains("ring host upgrade").then_some(()))).unwrap();
+    succeeds(&operator, "host upgrade s4 --yes");
+    wait_ready(&all[0], agent);
+    all[2].ok("docker kill --signal USR1 $(docker ps --no-trunc | grep ': migrate' | cut -c 1-12)").unwrap();
+    assert_eq!(result(&all[0], "migrate")[2], 0);
 }
