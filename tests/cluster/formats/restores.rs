@@ -23,6 +23,10 @@ pub(super) fn the_backup_becomes_a_volume(fixture: &Fixture, ring: &RingCli) {
     if !fixture.listed_kinds().contains(&"backup target") {
         return;
     }
+    // The files of the backup belong to root, and a restore sets their owner.
+    if !rustix::process::geteuid().is_root() {
+        return ring_guard::skip("only root can restore the backups of the fixtures; all other checks run");
+    }
     let folder = fixture.path("backups");
     ring.ok(["backup", "target", "create", "disk", "--replace", "--path", folder.to_str().unwrap()]).unwrap();
     ring.line("volume restore test/notes --to restored").unwrap().ok().unwrap();

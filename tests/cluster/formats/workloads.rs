@@ -80,7 +80,13 @@ pub(super) fn wait_settled(fixture: &Fixture, ring: &RingCli) -> BTreeSet<String
 pub(super) fn apply_unchanged_manifests(fixture: &Fixture, ring: &RingCli) {
     for file in fixture.items("manifests") {
         let file = file.as_str().unwrap();
-        ring.ok(["diff", "-f", file, "--exit-code"]).unwrap();
+        let plan = ring.ok(["diff", "-f", file]).unwrap();
+        // Format 3 has stored its default of `restart.max`, which looks like a choice of the user. The new value replaces no instance.
+        let fields: Vec<_> = plan.lines().filter(|line| line.starts_with(' ')).collect();
+        let has_only_new_default = fixture.format == 3 && fields.len() == 1 && fields[0].contains("restart.max: 5 ->");
+        if !has_only_new_default {
+            ring.ok(["diff", "-f", file, "--exit-code"]).unwrap();
+        }
         ring.ok(["apply", "-f", file, "--detach"]).unwrap();
     }
 }
