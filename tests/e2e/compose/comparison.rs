@@ -15,7 +15,7 @@ use super::projects::{BLOG, FLEET, ORDERS, Project, QUEUE, Request, SHOP, WIKI};
 /// A step that only ring takes, while the second version runs.
 type Step = fn(&Checkout<'_>);
 
-const PROJECTS: [(Project, &[Step]); 5] = [
+static PROJECTS: [(Project, &[Step]); 5] = [
     (SHOP, &[a_failed_migration_keeps_the_old_version, a_failed_build_applies_nothing]),
     (BLOG, &[data_survives_a_deletion, a_rename_loses_no_data]),
     (WIKI, &[a_converted_manifest_contains_no_secret]),
@@ -61,12 +61,21 @@ fn five_projects_answer_as_with_docker_compose() {
             the_database_of_compose_moves_to_the_cluster(&original);
         }
     };
-    let count = std::env::var("RING_COMPOSE_PROJECTS").map_or(PROJECTS.len(), |count| count.parse().unwrap());
     thread::scope(|scope| {
-        for (project, steps) in &PROJECTS[..count] {
+        for (project, steps) in selected_projects() {
             thread::Builder::new().name(project.name.to_owned()).spawn_scoped(scope, || compare(project, steps)).unwrap();
         }
     });
+}
+
+/// Returns all projects, or those whose names are in `RING_COMPOSE_PROJECTS`.
+fn selected_projects() -> Vec<&'static (Project, &'static [Step])> {
+    let Ok(names) = std::env::var("RING_COMPOSE_PROJECTS") else { return PROJECTS.iter().collect() };
+    let find = |name| {
+        let found = PROJECTS.iter().find(|(project, _)| project.name == name);
+        found.unwrap_or_else(|| panic!("RING_COMPOSE_PROJECTS: unknown project '{name}'"))
+    };
+    names.split(',').map(find).collect()
 }
 
 fn start_restart_and_update(checkout: &Checkout<'_>) {
@@ -218,11 +227,21 @@ fn a_converted_manifest_contains_no_secret(checkout: &Checkout<'_>) {
     assert_no_change(checkout, || drop(checkout.shell("ring apply ring.yaml --wait").ok().unwrap()));
 }
 
+/// With the containerd store, the id of an image is the digest of its manifest. ring writes its own manifest for the uncompressed
+/// layers, so the id differs between hosts. The time of the build, the layers and the settings are the same in each store.
 fn all_replicas_run_the_local_image(checkout: &Checkout<'_>) {
-    let built = checkout.shell("docker image inspect --format '{{.Id}}' fleet-web:dev").ok().unwrap();
-    let replicas = containers(checkout).into_iter().filter(|(_, name)| name.starts_with("fleet_web_"));
-    let images = replicas.map(|(host, name)| checkout.lab.docker(host).ok(["inspect", "--format", "{{.Image}}", &name]).unwrap());
-    assert_eq!(images.collect::<Vec<_>>(), [built.as_str(); 3]);
+    let describe = |host: &str, image: &str| {
+        let format = "{{.Created}} {{json .RootFS.Layers}} {{json .Config}}";
+        checkout.lab.docker(host).ok(["image", "inspect", "--format", format, image]).unwrap()
+    };
+    let built = describe(workstation::HOST, "fleet-web:dev");
+    assert!(built.contains("sha256:"), "the description lacks the layers: {built}");
+    let mut running = Vec::new();
+    for (host, name) in containers(checkout).into_iter().filter(|(_, name)| name.starts_with("fleet_web_")) {
+        let image = checkout.lab.docker(host).ok(["inspect", "--format", "{{.Image}}", &name]).unwrap();
+        running.push(describe(host, &image));
+    }
+    assert_eq!(running, [built.as_str(); 3]);
 }
 
 fn the_database_of_compose_moves_to_the_cluster(original: &Checkout<'_>) {
