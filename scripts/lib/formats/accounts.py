@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, field
 
-from cluster import ADMIN_PASSWORD, Cluster, RecordError
+from nodes import ADMIN_PASSWORD, Cluster, RecordError
 
 # The exit code of a command without a valid login.
 DENIED = 2

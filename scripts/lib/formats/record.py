@@ -13,8 +13,16 @@ from pathlib import Path
 
 import archive
 from accounts import Accounts
-from cluster import Cluster, Node, RecordError, wait_until
-from workloads import RELEASES, UNDELIVERED_CODE, VOLUME_CONTENT, Json, Workloads, manifest, reader
+from nodes import Cluster, Node, RecordError, wait_until
+from workloads import (
+    RELEASES,
+    UNDELIVERED_CODE,
+    VOLUME_CONTENT,
+    Json,
+    Workloads,
+    manifest,
+    reader,
+)
 
 # The data contains the addresses of its control nodes, so each fixture has its own ten ports. Other tests begin at 21000.
 FIRST_PORT = 19_000

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster, RecordError, wait_until
+from nodes import Cluster, RecordError, wait_until
 
 # The first format with schedules.
 SCHEDULES = 4
