@@ -112,7 +112,7 @@ pub(super) async fn run(context: &Context, args: &Upgrade, runs_nodes: bool) -> 
             .map(|one| format!("{0} is down and was not upgraded; when it is back, run: ring host upgrade {0}", one.name));
         Ok(reply.warn(skipped).exit(u8::from(!down.is_empty())))
     };
-    plan.run(&args.plan, steps).await
+    Box::pin(plan.run(&args.plan, steps)).await
 }
 
 /// None if the host already runs the program.
