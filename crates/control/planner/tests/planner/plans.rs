@@ -31,6 +31,12 @@ fn causes_actions(world: &World, action: &Action) -> bool {
     }
 }
 
+/// A later placement takes the capacity on which the reasons of an earlier refusal depend, so the next plan records other reasons.
+fn places_after_refusal(actions: &[Action]) -> bool {
+    let is_refusal = |action: &&Action| matches!(action, Action::NotePlacement(note) if note.failure.is_some());
+    actions.iter().skip_while(|action| !is_refusal(action)).any(|action| matches!(action, Action::CreateInstance { .. }))
+}
+
 /// A worker or a job with resource requests. Large ones use a node with 4 processors and 8000 bytes alone.
 fn spec() -> impl Strategy<Value = (bool, u32, u64, u64)> {
     (any::<bool>(), 1u32..6, 0u64..4100, 0u64..8100)
@@ -52,7 +58,7 @@ proptest! {
         steps.iter().for_each(|step| apply_step(&mut world, step));
         for _ in 0..8 {
             let plan = world.step();
-            if !plan.actions.iter().any(|action| causes_actions(&world, action)) {
+            if !plan.actions.iter().any(|action| causes_actions(&world, action)) && !places_after_refusal(&plan.actions) {
                 break;
             }
         }

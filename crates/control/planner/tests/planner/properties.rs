@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
-use ring_state::{Command, Usage};
+use ring_state::{Command, Instance, Usage};
 use ring_types::{
     CheckAction, CheckSpec, DependencySpec, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceId, InstanceState, Kind,
     NodeId, NodeStatus, OnNodeLoss, Prerequisite, Reason, Span, Specification, StartFailure, UnknownExit,
@@ -222,19 +222,17 @@ pub(crate) fn within_capacity(world: &World) -> Result<(), TestCaseError> {
             held.instances += 1;
         }
         prop_assert_eq!(held, world.state.usage(node.id), "the recorded usage differs from the instances");
-        // Instances on hold use capacity only after another instance has ended.
-        for instance in world.state.instances_on(node.id).filter(|i| i.state <= InstanceState::Lost && i.hold) {
+        // Instances on hold use capacity only after another instance has ended. One that was stopped before its claim never starts.
+        let is_withdrawn = |i: &Instance| i.state == InstanceState::Assigned && i.goal > Goal::Run;
+        for instance in
+            world.state.instances_on(node.id).filter(|i| i.state <= InstanceState::Lost && (i.hold || is_withdrawn(i)))
+        {
             let (cpu, memory) = world.deployment(instance.deployment).spec.resources.reserved();
             held.cpu.0 -= cpu.0;
             held.memory.0 -= memory.0;
         }
         let capacity = node.info.capacity;
-        prop_assert!(
-            held.cpu <= capacity.cpu && held.memory <= capacity.memory,
-            "the node exceeds its capacity: {:?} {:?}",
-            held,
-            world.state.instances_on(node.id).map(|i| (i.deployment.0.as_u128(), i.state, i.goal, i.hold)).collect::<Vec<_>>()
-        );
+        prop_assert!(held.cpu <= capacity.cpu && held.memory <= capacity.memory, "the node exceeds its capacity: {:?}", held);
     }
     Ok(())
 }

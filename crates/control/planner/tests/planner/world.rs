@@ -189,6 +189,9 @@ impl World {
         let plan = self.plan_all();
         if !plan.actions.is_empty() {
             let Reply::Planned { skipped } = self.apply(Command::Plan { actions: plan.actions.clone() }) else { panic!() };
+            if let Some(Action::SetGoal { instance, goal, cause: Some(StopCause::MakesRoom) }) = plan.actions.first() {
+                assert_eq!(self.state.instance(*instance).unwrap().goal, *goal, "the first stop of a plan was skipped");
+            }
             assert!(skipped as usize <= max_skipped(&plan), "{skipped} actions were skipped: {:#?}", plan.actions);
         }
         plan
@@ -356,7 +359,7 @@ impl World {
 /// Returns the number of actions that the state machine may skip.
 ///
 /// The state machine keeps a ready instance if an earlier action of the same plan stopped its replacement. A failing health check
-/// or a lost node can cause this.
+/// or a lost node can cause this. Of two versions that each give up a ready instance, it also lets only the first one do so.
 fn max_skipped(plan: &Plan) -> usize {
     let moves = [StopCause::Superseded, StopCause::MakesRoom];
     let gives_way = |action: &Action| matches!(action, Action::SetGoal { cause: Some(cause), .. } if moves.contains(cause));
@@ -364,7 +367,9 @@ fn max_skipped(plan: &Plan) -> usize {
     let placed = |action: &Action| matches!(action, Action::NotePlacement(note) if note.failure.is_none());
     let changes = |action: &Action| matches!(action, Action::LoseInstance { .. } | Action::SetGoal { .. }) || placed(action);
     let takes = |action: &&Action| changes(action) && !gives_way(action);
-    plan.actions.iter().skip_while(|action| !takes(action)).filter(|action| gives_way(action)).count()
+    let makes_room = |action: &&Action| matches!(action, Action::SetGoal { cause: Some(StopCause::MakesRoom), .. });
+    let later = plan.actions.iter().skip_while(|action| !takes(action) && !makes_room(action)).skip(1);
+    later.filter(|action| gives_way(action)).count()
 }
 
 /// Returns true if a delay is at most 20 % shorter than the policy requires.

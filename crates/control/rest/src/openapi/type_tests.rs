@@ -118,4 +118,3 @@ fn a_reply_contains_every_field_of_a_manifest() {
     assert!(schemas(&document).iter().any(|(path, _)| path == "ManifestMount.shared"));
     assert!(schemas(&document).iter().any(|(path, _)| path == "ManifestDeployment.volumes"));
 }
-
