@@ -132,12 +132,6 @@ impl ApiError {
         }
     }
 
-    /// Marks a rejection that follows from a log entry, so that the request is not handled a second time.
-    pub(super) const fn after_commit(mut self) -> Self {
-        self.rejected_by_log = true;
-        self
-    }
-
     /// The state machine has refused the command.
     pub(super) const fn is_rejected_by_log(&self) -> bool {
         self.rejected_by_log
