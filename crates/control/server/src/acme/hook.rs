@@ -106,5 +106,5 @@ fn full_name(run: &Deployment) -> String {
 
 /// Only one word, because users of other namespaces read the failure, and the message of a run can name its secrets.
 fn reason(run: &Deployment) -> String {
-    if run.reason.is_empty() { String::new() } else { format!(" ({})", run.reason) }
+    run.reason.map(|reason| format!(" ({reason})")).unwrap_or_default()
 }
