@@ -25,9 +25,6 @@ const FORBIDDEN: [(&str, &str); 18] = [
     ("of no use", "not necessary"),
 ];
 
-/// The state machine stores these texts. They must be the same on control nodes of the previous release.
-const STORED_TEXTS: &str = "crates/core/state/src/released/texts.rs";
-
 #[test]
 fn documents_use_standard_terms() {
     let mut pages = ["README.md", "CONTRIBUTING.md", "SECURITY.md"].map(|page| root().join(page)).to_vec();
@@ -39,7 +36,7 @@ fn documents_use_standard_terms() {
 
 #[test]
 fn messages_use_standard_terms() {
-    for source in rust_files("crates").into_iter().filter(|s| s.path.contains("/src/") && !s.path.contains(STORED_TEXTS)) {
+    for source in rust_files("crates").into_iter().filter(|s| s.path.contains("/src/")) {
         let code = source.text.split("#[cfg(test)]").next().unwrap_or_default();
         let texts: Vec<&str> = code.lines().filter(|line| line.contains('"') || line.trim_start().starts_with("//")).collect();
         check(&source.path, &texts.join("\n"));

@@ -1,7 +1,6 @@
-//! Tests moves of a route and new rules under load, and rules beside an ingress node of the previous release.
+//! Tests moves of a route and new rules under load.
 
 use std::fs;
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use ring_testkit::authority::Authority;
@@ -10,7 +9,7 @@ use ring_testkit::ingress::wait_status;
 use ring_testkit::lab::has_programs;
 use ring_testkit::network::NetworkLab;
 use ring_testkit::work::{IN_TIME, NAMESPACE, manifest};
-use ring_testkit::{Lab, cli, releases, report, wait};
+use ring_testkit::{Lab, cli, report, wait};
 use serde_json::{Value, json};
 
 use super::load::{LOGIN, Load};
@@ -55,11 +54,6 @@ impl Shop {
         let file = self.net.lab.dir().join("logins");
         fs::write(&file, text)?;
         self.net.put_secret("users", &file)
-    }
-
-    fn use_binary(&self, binary: &Path) {
-        self.net.agent("i1").use_binary(Some(binary));
-        self.net.replace_ingress("i1").unwrap();
     }
 }
 

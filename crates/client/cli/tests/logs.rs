@@ -65,9 +65,6 @@ fn an_incomplete_search_never_looks_like_no_match() {
     assert!(ran.code == 1 && ran.err.contains("node 'h2'") && ran.err.contains("incomplete"), "{ran:?}");
     let (ran, _) = logs("web --grep x", || Answer::Events(String::new(), Cut::Orderly));
     assert!(ran.code == 1 && ran.err.contains("interrupted"), "{ran:?}");
-    let old = r#"{"title":"x","status":404,"code":"route.not_found","detail":"no route"}"#;
-    let (ran, _) = logs("web --until 1h", move || Answer::Problem(404, old.to_owned()));
-    assert!(ran.code == 1 && ran.out.is_empty() && ran.err.contains("older release"), "{ran:?}");
 }
 
 #[test]

@@ -106,13 +106,10 @@ fn a_failed_job_with_incomplete_output_keeps_its_exit_code() {
     assert!(ran.code == 7 && ran.err.contains("older output was deleted") && !has_deleted(&stub), "{ran:?}");
 }
 
-/// Released agents send this false marker with Docker 28.
 #[test]
-fn a_gap_before_a_short_log_is_only_a_warning_for_docker() {
+fn a_gap_before_a_short_log_fails_the_command() {
     let stub = control_node(Some(0), &[line("1", &["gap"])], None);
     let ran = Home::new().run(&stub.address, &RUN);
-    assert!(ran.code == 0 && ran.err.contains("older output was deleted"), "{ran:?}");
-    let ran = Home::new().run(&stub.address, &["run", "--runtime", "podman", "--name", "dump", "alpine"]);
     assert!(ran.code == 1 && ran.err.contains("its output is incomplete"), "{ran:?}");
 }
 

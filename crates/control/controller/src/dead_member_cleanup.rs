@@ -119,7 +119,7 @@ mod tests {
     }
 
     fn found(acks: &[Ack], leads: u64) -> Option<(u64, u64)> {
-        let status = status(&FakeCluster::new(), acks);
+        let status = status(&FakeCluster::with_nodes(0), acks);
         longest_silent(&status, Duration::from_secs(leads)).map(|(id, _, silent)| (id.0, silent.as_secs()))
     }
 
@@ -132,7 +132,7 @@ mod tests {
     }
 
     fn with_member() -> FakeCluster {
-        let fake = FakeCluster::new();
+        let fake = FakeCluster::with_nodes(0);
         fake.apply(Command::Bootstrap(Bootstrap {
             cluster: ClusterId(Uuid::from_u128(1)),
             ca_certificate: "ca".to_owned(),

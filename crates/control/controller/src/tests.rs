@@ -51,7 +51,7 @@ fn is_rotated(state: &State, key: u64) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn any_leader_completes_a_rotation() {
-    let fake = FakeCluster::new();
+    let fake = FakeCluster::with_nodes(0);
     for n in 0..350 {
         put_secret(&fake, 1000 + n, 0, 0);
     }
@@ -72,7 +72,7 @@ async fn any_leader_completes_a_rotation() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_undecryptable_value_retains_the_old_key_until_it_is_replaced() {
-    let fake = FakeCluster::new();
+    let fake = FakeCluster::with_nodes(0);
     (1..=5).for_each(|n| drop(put_secret(&fake, n, 0, 0)));
     rotate(&fake, 1);
     let _controllers = start(&fake);

@@ -22,7 +22,6 @@ impl Error {
     }
 
     pub(crate) fn damaged(cause: impl Display) -> Self {
-        // A cluster below version 6 recognises the beginning of this text.
         let text = format!(
             "the repository is damaged, because {cause}: rename its whole folder (volumes/NAMESPACE/NAME or cluster) to begin a new one, or examine it with \
              `ring backup key` and `restic check --read-data`"

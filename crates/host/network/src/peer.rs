@@ -14,7 +14,7 @@ const RECENT: Duration = Duration::from_secs(3);
 /// The kernel of a peer answers probes, but a process sends them, and a busy host can stall it.
 const LONGEST_STALL: Duration = Duration::from_secs(30);
 
-/// The listeners for tests that a node has. Its probes carry these bits, and those of older releases have none.
+/// The listeners for tests that a node has. Its probes carry these bits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Offer(pub(crate) u8);
 

@@ -123,8 +123,7 @@ impl Probes {
         let Some(peer) = peers.get_mut(&source) else { return };
         if message[0] == ECHO_REQUEST {
             peer.heard = now;
-            // The probes of an older release have the sequence number 0.
-            if let [0 | WITH_OFFER, offer] = message[6..8]
+            if let [WITH_OFFER, offer] = message[6..8]
                 && message.get(4..6) == message.get(8..10)
             {
                 peer.offer = Offer(offer);

@@ -112,7 +112,7 @@ impl Images<'_> {
             local => local,
         };
         match (request.policy, local) {
-            // Below version 4, a cluster recorded the id of an image that was built on its host.
+            // A stored version can name the id of an image that was built on this host.
             (_, Some(local)) if local.digest.as_deref() == Some(split(&request.image).1) => Ok(local),
             (PullPolicy::IfNotPresent, Some(local)) if !by_digest => Ok(local),
             (PullPolicy::Never, Some(local)) => Ok(local),

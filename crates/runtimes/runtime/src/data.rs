@@ -66,7 +66,7 @@ impl Workload {
         self.missing_data(&format!("the anonymous volume '{name}' at '{destination}'"), cause)
     }
 
-    /// The error that blocks a start without the data of `what`. A cluster below version 6 recognizes it by `--empty`.
+    /// The error that blocks a start without the data of `what`.
     pub fn missing_data(&self, what: &str, cause: &str) -> RuntimeError {
         let message = format!(
             "the data of {what} is missing on node '{}': probably {cause}; restore the data, for a named volume with \

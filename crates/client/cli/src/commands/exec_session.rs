@@ -110,7 +110,6 @@ impl ExecClient {
             Frame::Control(Control::Taken(messages)) => self.input_window = self.input_window.saturating_add(messages),
             Frame::Control(Control::ExitCode(code)) => return Ok(Some(code)),
             Frame::Control(Control::Error(problem)) => return Err(ClientError::Problem(problem).into()),
-            // A newer server may send other messages.
             Frame::Control(_) | Frame::Stdin(_) => {}
         }
         Ok(None)

@@ -70,7 +70,7 @@ fn aligned(facts: Vec<Fact>) -> String {
     let width = facts.iter().map(|(title, _)| title.len()).max().unwrap_or(0);
     let mut text = Vec::new();
     for (title, values) in facts {
-        // Messages of runtimes can have several lines, and older agents leave some fields empty.
+        // Messages of runtimes can have several lines.
         for (position, line) in values.iter().flat_map(|value| value.lines()).enumerate() {
             text.push(format!("{:<width$}  {line}", if position == 0 { title } else { "" }));
         }

@@ -85,9 +85,6 @@ fn a_script_is_executable_unless_this_breaks_an_earlier_deployment() {
     let station = Workstation::with(&[("ring.yaml", manifest), ("start.sh", "#!/bin/sh")]);
     station.make_executable("start.sh");
     let mode = || station.apply("").0["a"]["volumes"][0]["mode"].clone();
-    station.cluster().rejects = Some(("0755", ErrorCode::ObjectState));
-    assert!(mode().is_null(), "an old cluster");
-    station.cluster().rejects = None;
     assert!(mode().is_null(), "an unchanged worker that runs");
     station.cluster().status = Some("crash_loop_back_off");
     assert_eq!(mode(), "0755");

@@ -87,7 +87,7 @@ fn id(n: u128) -> WebhookId {
 
 /// Creates a cluster with these webhooks. They receive events of the type `deployment.scaled`.
 fn cluster(webhooks: &[u128]) -> FakeCluster {
-    let fake = FakeCluster::new();
+    let fake = FakeCluster::with_nodes(0);
     fake.apply(Command::Bootstrap(Bootstrap {
         cluster: ClusterId(Uuid::from_u128(9)),
         ca_certificate: String::new(),

@@ -30,7 +30,7 @@ impl Trial {
         // The node sends no heartbeats, and an instance on an unreachable node is not ready.
         let leases =
             LeaseOptions { unreachable_after: Span::seconds(600), lost_after: Span::seconds(1200), max_lost_percent: 50 };
-        let options = ControllerOptions { leases, hold_version: true, ..ControllerOptions::default() };
+        let options = ControllerOptions { leases, ..ControllerOptions::default() };
         let controllers = Controllers::start_without_webhooks(fake.clone(), heartbeats.clone(), Arc::new(FakeRekeyer), options);
         fake.set_leader(true);
         let routes =

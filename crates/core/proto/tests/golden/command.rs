@@ -235,7 +235,7 @@ pub(crate) fn cut_off() -> [(&'static str, Command); 5] {
     ]
 }
 
-/// Commands of cluster version 4.
+/// Commands of format 4.
 pub(crate) fn fourth_level() -> [(&'static str, Command); 4] {
     let hold = Action::CreateInstance {
         id: INSTANCE,

@@ -177,7 +177,7 @@ pub(crate) fn rolling() -> Row {
     }))
 }
 
-/// Rows of rotations and of the cluster version.
+/// Rows of rotations and of the data format.
 pub(crate) fn rotations() -> Vec<Row> {
     let (created_at, version) = (AT, VERSION);
     vec![
@@ -365,7 +365,7 @@ pub(crate) fn cut_off() -> [(&'static str, Row); 2] {
     [("node_silent_since", Row::Node(Arc::new(node))), ("deployment_agent_too_old", Row::Deployment(Arc::new(waits)))]
 }
 
-/// Rows of cluster version 4.
+/// Rows of format 4.
 pub(crate) fn fourth_level() -> [(&'static str, Row); 5] {
     let namespace = Namespace {
         name: name("shop"),

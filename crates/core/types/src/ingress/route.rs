@@ -47,7 +47,7 @@ pub enum RouteTls {
     Secret(String),
 }
 
-/// Publishes a port of a worker on all ingress nodes. It has the manifest fields up to cluster version 4.
+/// Publishes a port of a worker on all ingress nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Route {
     /// A DNS name in lowercase ASCII, without a final dot. A first label `*` matches one label. Empty for TCP.

@@ -159,7 +159,7 @@ impl Zone {
             // Most jobs have endpoints without a service.
             let position =
                 *positions.entry((namespace, name)).or_insert_with(|| zone.add(Service::new(namespace.clone(), name.clone())));
-            // An older agent gives each instance its own name, so that name resolves too.
+            // An instance without a stored suffix has its own name, so that name resolves too.
             let own = HostSuffix::of(endpoint.instance);
             zone.owners.insert(endpoint.address, (position, Some(endpoint.host_suffix.unwrap_or(own))));
             let (host, end) = (own.host_name(name), own.0);

@@ -27,7 +27,7 @@ const RECORD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Orders {
-    /// The process exits when this file is gone, because an earlier release deletes the record without knowing the process.
+    /// The process exits when this file is gone, so it never outlives its instance.
     pub(super) record: PathBuf,
     pub(super) guest: Ipv4Addr,
     pub(super) ports: Vec<Port>,

@@ -18,6 +18,7 @@ use tokio::time::sleep;
 const MAX_LINE_SIZE: usize = 1 << 20;
 /// Pause between two attempts to read the output of a job.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
 pub(crate) enum OutputItem {
     /// A line with its line break, a part of a very long line, or a last line without a line break.
     Data(LogStream, Vec<u8>),

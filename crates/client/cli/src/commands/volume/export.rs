@@ -140,7 +140,6 @@ async fn receive(
             Frame::Control(Control::ExitCode(0)) => break,
             Frame::Control(Control::ExitCode(code)) => return Err(incomplete(Exit::General, format!("exit code {code}"))),
             Frame::Control(Control::Error(problem)) => return Err(ClientError::Problem(problem).into()),
-            // A newer server may send other messages.
             Frame::Control(_) | Frame::Stdin(_) => {}
         }
     }

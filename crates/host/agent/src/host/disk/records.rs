@@ -1,4 +1,4 @@
-//! The record of the images that the agent has pulled. It has its own file, so that older releases can still read the ledger.
+//! The record of the images that the agent has pulled.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self};

@@ -25,7 +25,6 @@ impl Sim {
             known.observed = None;
         }
         known.volatile.other_writer = other_writer;
-        known.volatile.set_stores_data(true);
         let mut step = known.pending_call.take().or_else(|| self.decide(node, instance, next_step)).unwrap_or(Step::Wait);
         if lets_run && matches!(&step, Step::Write(record, _) if record.cut_off) {
             step = Step::Wait;
