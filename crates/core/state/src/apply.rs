@@ -29,6 +29,7 @@ mod named_objects;
 mod network;
 mod one_off;
 mod outages;
+mod paused_nodes;
 mod plain;
 mod plan;
 mod problems;
@@ -77,7 +78,11 @@ impl State {
         // While this copy exists, each change copies the parts that it touches. So frequent commands do without it.
         let before = (properties.rejection == Rejection::Anytime).then(|| self.clone());
         let mut tx = Tx::begin(self, index, entry.at);
-        let reply = match tx.run(command) {
+        let mut result = tx.run(command);
+        if let (Ok(_), Some(before)) = (&result, &before) {
+            result = tx.check_paused_nodes(command, before).and(result);
+        }
+        let reply = match result {
             Ok(reply) => {
                 tx.assign_node_slots();
                 tx.pin_stored_images();
@@ -206,6 +211,7 @@ impl<'a> Tx<'a> {
                 self.with_route_check(None, |tx| tx.apply_manifest(namespaces, (configs, secrets), deployments, options))
             }
             Command::PutSecret { id, namespace, name, sealed, key, create } => {
+                self.check_route_secret(namespace, name)?;
                 self.put_secret(*id, (namespace, name), (sealed, *key), *create)
             }
             Command::PutConfig { id, namespace, name, data, binary, labels, create } => {

@@ -2,6 +2,7 @@
 
 mod canaries;
 mod dns_zones;
+mod paused_nodes;
 mod ports;
 mod rules;
 

@@ -393,6 +393,13 @@ reasons! {
     1400 TooManySilences { limit } LimitReached
         "the cluster has {limit} silences, which is the limit; end some with `ring silence TARGET --end`";
 
+    1500 DeployNeedsUpgrade { deployment, node } Conflict
+        "deployment '{deployment}': node '{node}' has another data format, and would keep the present instances, routes and names; \
+         run `ring host upgrade {node}`, and try again";
+    1501 SecretNeedsUpgrade { secret, node } Conflict
+        "secret '{secret}': ingress node '{node}' has another data format, and would keep the present value for its route; run \
+         `ring host upgrade {node}`, and try again";
+
     // No rule gives these reasons. Migrated replies and audit lines can have them.
     537 CanaryIngressTooOld { deployment, node } Conflict
         "deployment '{deployment}': update.canary: the agent of ingress node '{node}' is too old to divide requests; start it \
