@@ -9,7 +9,7 @@ use ring_testkit::ingress::wait_status;
 use ring_testkit::lab::has_programs;
 use ring_testkit::network::NetworkLab;
 use ring_testkit::work::{IN_TIME, NAMESPACE, manifest};
-use ring_testkit::{Lab, cli, report, wait};
+use ring_testkit::{Lab, report, wait};
 use serde_json::{Value, json};
 
 use super::load::{LOGIN, Load};

@@ -1,6 +1,5 @@
 //! Tests of env files, secrets and file modes in manifests.
 
-use ring_api::errors::ErrorCode;
 use serde_json::json;
 
 use super::workstation::Workstation;

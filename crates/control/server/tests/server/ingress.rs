@@ -149,7 +149,7 @@ async fn only_an_administrator_changes_the_rules_for_ports_and_headers() {
     configure(&admin, rules).await.expect(200);
     // A client that does not know these settings keeps them.
     admin.client().configure_ingress(&ConfigureIngress::default()).await.unwrap();
-    let settings = admin.client().full_ingress().await.unwrap().settings;
+    let settings = admin.client().ingress().await.unwrap().settings;
     assert_eq!(
         (settings.tcp_ports.unwrap().as_str(), settings.trusted_headers.concat().as_str()),
         ("22,5000-5999", "x-forwarded-host")

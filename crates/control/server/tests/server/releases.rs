@@ -132,7 +132,7 @@ async fn a_plan_and_a_diff_show_members_that_left() {
         let planned = client.plan_with(&next, &["web"], &options).await.unwrap();
         let release = planned.release.unwrap();
         assert_eq!((release.number, release.created, summary(&release.left)), (2, true, vec![left.to_owned()]));
-        assert_eq!(planned.plan.deployments[0].changes[0].path, "volumes[0].contents");
+        assert_eq!(planned.deployments[0].changes[0].path, "volumes[0].contents");
     }
     assert_eq!(history(&admin).await.len(), 1, "a plan must change nothing");
     let applied = client.apply_with(&next, &["web"], &options).await.unwrap();

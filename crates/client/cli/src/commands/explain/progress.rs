@@ -275,7 +275,7 @@ mod tests {
     fn a_crash_loop_during_an_update_repeats_no_reason() {
         let (mut log, old) = (ProgressLog::new(1, true), OldByWorker::new());
         let lines = ["rolling_out", "exit_code", "rolling_out", "exit_code"].map(|reason| {
-            let (reason, message) = (Some(reason.to_owned()), Some(reason.to_owned()));
+            let (reason, message) = (Some(reason.parse().unwrap()), Some(reason.to_owned()));
             log.status_lines(&[Deployment { status: DeploymentStatus::Creating, reason, message, ..worker() }], &old)
         });
         assert_eq!(lines.concat(), ["production/api waits: rolling_out", "production/api waits: exit_code"]);

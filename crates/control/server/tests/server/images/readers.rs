@@ -10,7 +10,7 @@ use ring_server::JoinRole;
 use ring_server::node::join;
 use ring_server::pki::{ExpectedMember, HostFiles};
 use ring_server::tls::{Dialer, HostTls};
-use ring_state::{Command, SUPPORTED_VERSION};
+use ring_state::Command;
 use ring_types::{NodeInfo, RequestId, RuntimeKind, RuntimeReport};
 use tonic::Code;
 use tonic::transport::Channel;
@@ -25,7 +25,7 @@ async fn node(control: &TestControlNode) -> Channel {
     let options = join_options(dir.path(), &control.token(JoinRole::Agent), JoinRole::Agent, "n1", &[control.cluster]);
     let node = join(&options).await.unwrap().record.node.unwrap();
     let runtimes = vec![RuntimeReport { kind: RuntimeKind::Docker, version: String::new(), problem: None }];
-    let info = NodeInfo { runtimes, platform: "linux/x86_64".into(), level: SUPPORTED_VERSION, ..NodeInfo::default() };
+    let info = NodeInfo { runtimes, platform: "linux/x86_64".into(), ..NodeInfo::default() };
     control.store.propose(RequestId::NONE, Command::RegisterNode { node, boot: RequestId(node.0), info }).await.unwrap();
     let dialer = Dialer::new(Arc::new(HostTls::load(&HostFiles::new(dir.path())).unwrap()));
     dialer.dial(&control.cluster.to_string(), ExpectedMember::AnyMember).await.unwrap()
