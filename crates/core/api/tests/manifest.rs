@@ -307,7 +307,7 @@ fn names_and_namespaces_have_defaults() {
 }
 
 #[test]
-fn servers_of_earlier_releases_get_no_short_forms() {
+fn a_request_has_the_long_forms() {
     let text = "deployments: {web: {image: i, environment: [A=x], ports: ['80:81'], volumes: ['/a:/b'], restart: always, labels: [a=b]}}";
     let sent = Node::from_yaml(text).unwrap().to_json();
     let expected = serde_json::json!({ "deployments": { "web": {

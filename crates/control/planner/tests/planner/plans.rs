@@ -56,13 +56,15 @@ proptest! {
     fn planning_is_idempotent(steps in steps()) {
         let mut world = World::with_nodes(2);
         steps.iter().for_each(|step| apply_step(&mut world, step));
+        let mut plans = Vec::new();
         for _ in 0..8 {
             let plan = world.step();
+            plans.push(plan.actions.clone());
             if !plan.actions.iter().any(|action| causes_actions(&world, action)) && !places_after_refusal(&plan.actions) {
                 break;
             }
         }
-        prop_assert_eq!(world.plan_all().actions, Vec::new());
+        prop_assert_eq!(world.plan_all().actions, Vec::new(), "after the plans {:?}", plans);
     }
 
     /// Two leaders can plan at the same time, or a leader plans again before its plan is applied.

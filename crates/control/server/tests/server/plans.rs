@@ -73,11 +73,12 @@ async fn a_plan_shows_the_pace_of_an_update() {
     let plan = async |image: &str, update: Value| {
         let manifest = worker(image, json!({ "update": update }));
         let plan = admin.post("/deployments?dry_run=true", &manifest).await.expect(200)["deployments"][0].clone();
-        (plan["how"].clone(), plan["warnings"].clone())
+        assert_eq!(plan["warnings"], json!([]));
+        (plan["how"].clone(), plan["pace"].clone())
     };
-    let rolling = |pace: &str| (json!("rolling"), json!([format!("the update replaces {pace}")]));
-    assert_eq!(plan("a:1", json!({ "parallelism": 2 })).await, (json!("scale"), json!([])));
-    assert_eq!(plan("a:2", json!({ "deadline": "1m" })).await, (json!("rolling"), json!([])));
+    let rolling = |pace: &str| (json!("rolling"), json!(pace));
+    assert_eq!(plan("a:1", json!({ "parallelism": 2 })).await, (json!("scale"), Value::Null));
+    assert_eq!(plan("a:2", json!({ "deadline": "1m" })).await, (json!("rolling"), Value::Null));
     assert_eq!(plan("a:2", json!({ "parallelism": "100%" })).await, rolling("up to 2 instances at a time"));
     let stop_first = plan("a:2", json!({ "order": "stop_first" })).await;
     assert_eq!(stop_first, rolling("one instance at a time, and each old instance stops first"));

@@ -69,15 +69,6 @@ async fn a_local_image_starts_immediately() {
 }
 
 #[tokio::test]
-async fn an_older_cluster_is_not_waited_for() {
-    let host = Host::connected().await;
-    host.runtime.script_default(finds("sha256:one"));
-    let instance = host.plane.assign(1);
-    host.plane.reaches(instance, InstanceState::Running).await;
-    assert_eq!(host.plane.state().reports[0].image_digest.as_deref(), Some("sha256:one"));
-}
-
-#[tokio::test]
 async fn an_instance_on_hold_is_prepared_and_starts_when_it_is_released() {
     let mut host = host().await;
     host.runtime.script_default(finds("sha256:one"));

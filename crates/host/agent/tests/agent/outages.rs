@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use ring_runtime::{FakeCall, FakeRuntime, FakeScript, Observed};
 use ring_types::{
-    CheckAction, CheckSpec, ExitOutcome, Goal, InstanceId, InstanceState, Kind, NetworkMode, Probe, RestartOn, RuntimeKind, Span,
-    Specification, UnknownExit,
+    CheckAction, CheckSpec, ExitOutcome, Goal, InstanceId, InstanceState, Interruption, Kind, NetworkMode, Probe, RestartOn, RuntimeKind, Span,
+    Specification,
 };
 use tokio::net::TcpListener;
 
@@ -161,12 +161,9 @@ async fn an_engine_that_starts_after_the_agent_is_found_and_its_instances_are_ad
 }
 
 #[tokio::test]
-async fn an_older_cluster_gets_an_unknown_exit_after_a_stop_of_the_engine() {
+async fn an_exit_after_a_stop_of_the_engine_is_an_interruption() {
     let worker = Specification { kind: Kind::Worker, restart_on: RestartOn::Never, ..job() };
-    let unknown = ExitOutcome::Unknown(UnknownExit::InstanceVanished);
-    for (spec, engine_stopped, expected) in
-        [(worker.clone(), false, ExitOutcome::Code(0)), (worker, true, unknown.clone()), (job(), true, unknown)]
-    {
+    for (spec, engine_stopped) in [(worker.clone(), false), (worker, true), (job(), true)] {
         let mut host = Host::of(spec).await;
         host.runtime.script_default(FakeScript { engine_stopped, ..FakeScript::default() });
         host.start();
@@ -174,6 +171,7 @@ async fn an_older_cluster_gets_an_unknown_exit_after_a_stop_of_the_engine() {
         host.plane.reaches(instance, InstanceState::Running).await;
         host.runtime.finish(instance, ExitOutcome::Code(0));
         host.plane.reaches(instance, InstanceState::Exited).await;
-        assert_eq!(host.plane.known(instance).outcome, Some(expected));
+        let interruption = host.plane.state().reports.iter().find_map(|report| report.interruption);
+        assert_eq!(interruption, engine_stopped.then_some(Interruption::EngineRestart));
     }
 }

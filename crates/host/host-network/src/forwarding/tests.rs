@@ -120,7 +120,7 @@ fn each_user_repairs_the_setting_and_the_rules() {
 }
 
 #[test]
-fn the_record_of_a_released_network_process_is_reverted() {
+fn the_record_of_an_earlier_network_process_is_reverted() {
     on_host(async |dir, network, vms| {
         let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap();
         let record = serde_json::json!({ "boot": boot, "interfaces": ["eth0", "lo"] });

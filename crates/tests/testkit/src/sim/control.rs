@@ -158,6 +158,14 @@ impl Control {
 }
 
 impl Sim {
+    /// A scenario reads the results of its first commands, so they must not wait for an election.
+    pub(crate) fn wait_for_leader(&mut self) -> Result<(), String> {
+        while self.control.leader.is_none() {
+            self.advance(self.now + 200)?;
+        }
+        Ok(())
+    }
+
     pub(crate) fn enrol(&mut self, node: usize) {
         let agent = &self.agents[node];
         let Ok(name) = Name::new(&agent.name) else { return };

@@ -100,6 +100,7 @@ impl Sim {
         self.chaos = !matches!(scenario, Scenario::Election { .. } | Scenario::Outage { .. });
         self.jobs.longest_process = Some(if self.chaos { 6000 } else { 200 });
         self.after(0, Event::Timers);
+        self.wait_for_leader()?;
         match scenario {
             Scenario::Election { step, delivery } => {
                 // The clock of the leader can be one second behind, and second 1000 must have passed.

@@ -32,6 +32,7 @@ impl Sim {
         let delay = self.rng.range(5000, self.options.chaos.0);
         self.after(delay, Event::Rejoin(NODES - 1));
         self.after(0, Event::Timers);
+        self.wait_for_leader()?;
         let end = self.now + self.options.chaos.0 as i64;
         while self.now < end {
             self.change_worker_or_node()?;

@@ -149,6 +149,7 @@ impl Sim {
         self.jobs.longest_process = Some(if self.chaos { 3000 } else { 200 });
         self.after(0, Event::Timers);
         self.after(0, Event::Releases);
+        self.wait_for_leader()?;
         let first = self.manifest(1, "web:1", timed_canary(), None)?;
         self.submit(first.into())?;
         match scenario {
