@@ -96,11 +96,7 @@ pub(super) async fn api_port(port: u16) -> Check {
     let Err(error) = bind(port) else { return Check::ok(NAME, format!("{port} is free")) };
     // Plain HTTP needs no trusted authority, and a control node with TLS answers it with an error of its own.
     let local = Target { context: String::new(), hosts: format!("http://127.0.0.1:{port}"), api: ApiSection::default() };
-    let is_ring = match check_health(&local).await {
-        Err(CliError::Api(ClientError::Problem(problem))) => problem.is(ErrorCode::RequestHttps),
-        answer => answer.is_ok(),
-    };
-    if is_ring {
+    if is_ring(&local).await {
         return Check::ok(NAME, format!("{port} is used by ring"));
     }
     let next = "use another one: ring server start --api-listen 127.0.0.1:PORT";
@@ -110,6 +106,15 @@ pub(super) async fn api_port(port: u16) -> Check {
         }
         io::ErrorKind::AddrInUse => Check::failed(NAME, format!("{port} is used by another program; {next}")),
         _ => Check::failed(NAME, format!("{port}: {}; {next}", io_message(&error))),
+    }
+}
+
+/// The data format does not matter: a control node keeps its port after another release has replaced the program.
+async fn is_ring(target: &Target) -> bool {
+    let Ok(client) = target.client(None) else { return false };
+    match client.any_format().with_patience(TIMEOUTS).health().await {
+        Ok(_) => true,
+        Err(error) => error.is(ErrorCode::RequestHttps) || error.is(ErrorCode::FormatMismatch),
     }
 }
 
@@ -162,21 +167,25 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_control_node_with_tls_or_one_address_is_no_other_program() {
+    async fn a_control_node_with_tls_another_format_or_one_address_is_no_other_program() {
         use std::io::{Read as _, Write as _};
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-        let https = serde_json::to_string(&ring_api::problem::Problem::new(ErrorCode::RequestHttps, "use TLS")).unwrap();
-        for (ip, body, expected) in [
-            ("127.0.0.1", https, CheckResult::Ok),
-            ("127.0.0.1", "a page".to_owned(), CheckResult::Failed),
-            ("127.0.0.2", String::new(), CheckResult::Absent),
+        let problem = |code| serde_json::to_string(&ring_api::problem::Problem::new(code, "no")).unwrap();
+        let header = |format: u32| format!("{}: {format}\r\n", ring_api::FORMAT_HEADER);
+        let current = ring_types::DataFormat::CURRENT.0;
+        for (ip, header, body, expected) in [
+            ("127.0.0.1", header(current), problem(ErrorCode::RequestHttps), CheckResult::Ok),
+            ("127.0.0.1", header(current + 1), problem(ErrorCode::RequestHttps), CheckResult::Ok),
+            ("127.0.0.1", header(current + 1), problem(ErrorCode::FormatMismatch), CheckResult::Ok),
+            ("127.0.0.1", String::new(), "a page".to_owned(), CheckResult::Failed),
+            ("127.0.0.2", String::new(), String::new(), CheckResult::Absent),
         ] {
             let listener = TcpListener::bind((ip, 0)).unwrap();
             let port = listener.local_addr().unwrap().port();
             std::thread::spawn(move || {
                 for mut stream in listener.incoming().flatten() {
                     let _ = stream.read(&mut [0; 1024]);
-                    write!(stream, "HTTP/1.0 400 -\r\ncontent-type: application/problem+json\r\n\r\n{body}").unwrap();
+                    write!(stream, "HTTP/1.0 400 -\r\n{header}content-type: application/problem+json\r\n\r\n{body}").unwrap();
                 }
             });
             assert_eq!(api_port(port).await.result, expected);
