@@ -61,9 +61,10 @@ fn relative_read_only_paths_become_a_config() {
         assert_eq!(ran.code, 0, "{}", ran.err);
         let data = json!({ "/etc/app/a": "$ONE", "/etc/app/sub/b": "two", "/a": "$ONE" });
         assert_eq!(sent["configs"]["web-local-files"], json!({ "name": "web-local-files", "namespace": "shop", "data": data }));
-        let mounts = ["/etc/app/a", "/a", "/etc/app/sub/b"].map(
-            |path| json!({ "type": "config", "source": "web-local-files", "key": path, "destination": path, "permission": "ro" }),
-        );
+        let mounts = ["/etc/app/a", "/a", "/etc/app/sub/b"].map(|path| {
+            json!({ "type": "config", "source": "web-local-files", "key": path, "destination": path, "permission": "ro",
+                    "driver": "local" })
+        });
         assert_eq!(sent["deployments"]["web"]["volumes"], json!(mounts));
     }
 }

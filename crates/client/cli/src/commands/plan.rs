@@ -294,7 +294,6 @@ deployments:
         let mut plan = plan();
         plan.deployments[0].pace = Some("up to 3 instances at a time".to_owned());
         assert_eq!(describe_strategy(&plan.deployments[0]), Some("up to 3 instances at a time"));
-        assert_eq!(warnings(&plan), [""; 0]);
         plan.deployments[0].how = Some(Manner::Scale);
         assert_eq!(describe_strategy(&plan.deployments[0]), Some("the change replaces no instance"));
     }

@@ -29,7 +29,8 @@ fn cluster(port: Option<u16>, connected: bool) -> Stub {
             "/nodes" => json!([node]),
             path if path.contains("/tunnels") => json!({ "device": "kernel", "port": port, "peers": [peer] }),
             path if path.contains("/paths") => {
-                return Answer::Problem(404, json!({ "status": 404, "code": "route.not_found", "detail": "d" }).to_string());
+                let paths = ["dns", "external_dns", "tcp", "outgoing", "engine_rules"];
+                json!(paths.map(|path| json!({ "path": path, "passed": null, "detail": "no engine answers" })))
             }
             _ => node,
         };
@@ -73,9 +74,12 @@ fn only_a_blocked_tunnel_fails_and_prints_firewall_commands() {
 }
 
 #[test]
-fn an_older_control_node_gives_no_success_and_no_failure() {
+fn a_node_without_tests_gives_no_success_and_no_failure() {
     let ran = Home::new().run(&cluster(Some(3032), true).address, &["network", "check"]);
-    assert!(ran.code == 0 && ran.out.contains("not tested") && !ran.out.contains("ok") && ran.err.contains("too old"), "{ran:?}");
+    assert!(
+        ran.code == 0 && ran.out.contains("not tested") && !ran.out.contains("ok") && ran.err.contains("no engine answers"),
+        "{ran:?}"
+    );
 }
 
 #[test]

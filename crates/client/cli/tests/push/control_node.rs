@@ -13,7 +13,7 @@ use hyper_util::rt::TokioIo;
 use ring_api::client::{Client, ClientTimeouts, Hosts};
 use ring_api::model::{BlobUpload, Image};
 use ring_cli::push::{Progress, Reporter, Target};
-use ring_types::Name;
+use ring_types::{DataFormat, Name};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tokio::net::TcpListener;
@@ -86,11 +86,13 @@ async fn answer(state: Arc<Mutex<State>>, request: Request<Incoming>) -> io::Res
     let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
     let (mut state, json) = (state.lock().unwrap(), || serde_json::from_slice::<Value>(&body).unwrap());
     let reply = match head.uri.path().rsplit('/').next().unwrap() {
+        "healthz" => json!({ "status": "ok" }),
         "blobs" => json!(state.missing(serde_json::from_value(json()["digests"].take()).unwrap())),
         "images" => state.commit(json()["digest"].as_str().unwrap()),
         digest => state.put(digest, head.uri.query().unwrap(), &body),
     };
-    if state.has_failed { Err(io::ErrorKind::ConnectionReset.into()) } else { Ok(Response::new(reply.to_string())) }
+    let response = Response::builder().header(ring_api::FORMAT_HEADER, DataFormat::CURRENT.0).body(reply.to_string()).unwrap();
+    if state.has_failed { Err(io::ErrorKind::ConnectionReset.into()) } else { Ok(response) }
 }
 
 /// Two control nodes that share no blobs. The client prefers the first one.

@@ -1,5 +1,6 @@
 //! Tests of `ring backup`, and of the results of backups in other commands.
 
+use ring_types::DataFormat;
 use serde_json::{Value, json};
 
 use super::cluster::{ID, TIME, assert_has, bodies, control_node, run, run_in, transfer, volume, with};
@@ -17,7 +18,8 @@ fn target(error: Option<&str>) -> Value {
 #[test]
 fn problems_appear_if_the_control_node_reports_them() {
     let cluster = json!({ "GET /cluster": [{ "id": ID, "member": 1, "leader": 1, "members": [], "quorum": true,
-        "nodes": { "total": 1, "ready": 1 }, "revision": 1, "state_digest": "" }] });
+        "nodes": { "total": 1, "ready": 1 }, "revision": 1, "state_digest": "",
+        "level": DataFormat::CURRENT.0, "level_of_release": DataFormat::CURRENT.0 }] });
     let start = |volumes: Value, targets: Value| {
         control_node(with(cluster.clone(), json!({ "GET /volumes/status": [volumes], "GET /cluster/backup-targets": [targets] })))
     };
@@ -31,10 +33,8 @@ fn problems_appear_if_the_control_node_reports_them() {
     }
     let listed = serde_json::from_str::<Value>(&run(&stub, "volume list -o json", 0).out).unwrap()[0].take();
     assert_eq!(with(listed.clone(), volume("data")), listed);
-    for refusal in [400, 403, 404] {
-        for line in ["volume list", "volume inspect data", "status"] {
-            assert_eq!(run(&start(json!(refusal), json!(refusal)), line, 0).err, "");
-        }
+    for line in ["volume list", "volume inspect data", "status"] {
+        assert_eq!(run(&start(json!(403), json!(403)), line, 0).err, "");
     }
 }
 

@@ -94,8 +94,12 @@ mod tests {
         async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<String>, Infallible> {
             let reply = |status: u16, body: serde_json::Value| {
                 let media_type = if status == 200 { "application/json" } else { ring_api::problem::MEDIA_TYPE };
-                Ok(Response::builder().status(status).header("content-type", media_type).body(body.to_string()).unwrap())
+                let head = Response::builder().status(status).header(ring_api::FORMAT_HEADER, ring_types::DataFormat::CURRENT.0);
+                Ok(head.header("content-type", media_type).body(body.to_string()).unwrap())
             };
+            if request.uri().path() == "/healthz" {
+                return reply(200, json!({ "status": "ok" }));
+            }
             if request.method() == Method::DELETE {
                 self.valid.lock().unwrap().remove(request.uri().path().rsplit('/').next().unwrap());
                 return reply(200, json!({ "revision": 2 }));
