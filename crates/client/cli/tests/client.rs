@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::support::{Answer, Cut, Home, Request, Stub, finish};
+use crate::support::{Answer, Cut, Home, Request, Stub, finish, judged};
 
 const ID: &str = "1a2b0000-0000-7000-8000-000000000001";
 
@@ -20,11 +20,12 @@ deployments:
 "#;
 
 fn deployment(status: &str, exit: &str) -> String {
-    format!(
+    let text = format!(
         r#"{{"id":"{ID}","created_at":"2026-04-12T13:20:00Z","updated_at":"2026-04-12T13:21:00Z","status":"{status}",
         "namespace":"production","name":"migrate","kind":"job","runtime":"docker","image":"myapp:v1.2.3","replicas":0,
         "desired_replicas":1,"exit_status":{exit}}}"#
-    )
+    );
+    judged(serde_json::from_str(&text).unwrap()).to_string()
 }
 
 fn exit(code: i32) -> String {

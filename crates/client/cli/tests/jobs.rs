@@ -1,6 +1,6 @@
 //! Tests of scheduled and parallel jobs, against a simulated control node.
 
-use crate::support::{Answer, Cut, Home, Stub};
+use crate::support::{Answer, Cut, Home, Stub, judged};
 use serde_json::{Value, json};
 
 const JOB: &str = "1a2b0000-0000-7000-8000-000000000001";
@@ -21,6 +21,7 @@ fn control_node() -> Stub {
     let (mut job, mut run) = (deployment(JOB, "backup", "pending"), deployment(RUN, "backup-1", "failed"));
     job["schedule"] = json!({ "cron": "30 2 * * *", "timezone": "UTC", "overlap": "skip", "catch_up": "1h", "keep": 10 });
     run["indexes"] = json!({ "pending": 0, "active": 0, "completed": 7, "failed": 3 });
+    let (job, run) = (judged(job), judged(run));
     let schedule = json!({ "id": JOB, "namespace": "ci", "name": "backup", "cron": "30 2 * * *", "timezone": "UTC",
         "overlap": "skip", "suspended": false, "next_run_at": "2099-01-01T02:30:00Z",
         "runs": [{ "id": RUN, "name": "backup-1", "scheduled_at": TIME, "manual": false, "status": "failed" }] });

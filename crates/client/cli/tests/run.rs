@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::{Value, json};
 
-use crate::support::{Answer, Cut, Home, Ran, Stub, finish};
+use crate::support::{Answer, Cut, Home, Ran, Stub, finish, judged};
 
 const ID: &str = "1a2b0000-0000-7000-8000-000000000001";
 const END: &str = "event: end\n\n";
@@ -58,7 +58,7 @@ fn streaming_node(code: Option<i32>, stream: impl Fn() -> Answer + Send + Sync +
                 "namespace": "default", "name": "dump", "kind": "job", "runtime": "docker", "image": "alpine", "replicas": 0,
                 "desired_replicas": 1, "exit_status": exit,
             });
-            Answer::Json(200, job.to_string())
+            Answer::Json(200, judged(job).to_string())
         }
     })
 }

@@ -5,21 +5,20 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use crate::support::{Answer, Cut, Home, Request, Stub, finish};
+use crate::support::{Answer, Cut, Home, Request, Stub, finish, judged, with};
 use serde_json::{Value, json};
 
 const ID: &str = "1a2b0000-0000-7000-8000-000000000001";
 
 fn deployment(namespace: &str, name: &str, fields: &Value) -> Value {
-    let mut shown = json!({
+    let shown = json!({
         "id": ID, "created_at": "2026-04-12T13:20:00Z", "updated_at": "2026-04-12T13:21:00Z", "status": "running",
         "namespace": namespace, "name": name, "kind": "worker", "runtime": "docker", "image": "web:1", "replicas": 2,
         "desired_replicas": 2,
         "instances": [{ "id": ID, "node": "host-1", "status": "running", "ready": true, "address": null, "started_at": null,
                         "exit_status": null }],
     });
-    shown.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
-    shown
+    judged(with(shown, fields.clone()))
 }
 
 fn missing() -> Answer {
@@ -40,14 +39,17 @@ fn shop_with(fields: Value) -> Stub {
     Stub::start(move |request| {
         let web = deployment("shop", "web", &fields);
         match (request.method.as_str(), request.path.as_str()) {
-            ("GET", path) if path == format!("/deployments/{ID}") => Answer::Json(200, web.to_string()),
+            ("GET", path) if path == format!("/deployments/{ID}") => {
+                let manifest = json!({ "name": "web", "namespace": "shop", "image": "web:1", "replicas": 2 });
+                Answer::Json(200, with(json!({ "manifest": manifest }), web).to_string())
+            }
             ("GET", path) if path.contains("other") => Answer::Json(200, "[]".to_owned()),
             ("GET", path) if path.starts_with("/deployments") && !path.contains("/logs") => {
                 Answer::Json(200, json!([web]).to_string())
             }
             ("GET", path) if path.contains("/logs") => {
                 let line = json!({ "instance": ID, "node": "host-1", "stream": "stdout", "line": "listening" });
-                Answer::Json(200, json!([line]).to_string())
+                Answer::Events(format!("data: {line}\n\nevent: end\n\n"), Cut::Orderly)
             }
             ("DELETE", _) => Answer::Json(200, r#"{"revision":9}"#.to_owned()),
             ("POST", path) if path.contains("dry_run") => {
@@ -201,21 +203,21 @@ fn the_objects_of_a_manifest_are_deleted() {
     assert!(ran.code == 1 && ran.err.contains("ring rm web"), "{}", ran.err);
 }
 
-/// A control node that runs a job. The job ends with this code, or when it is deleted.
+/// A control node that runs a job. The job ends with this code, or with 143 when it is stopped.
 fn job_runner(code: Option<i32>) -> Stub {
-    let (is_deleted, looks, name) = (AtomicBool::new(false), AtomicUsize::new(0), Mutex::new(String::new()));
+    let (code, looks, name) = (Mutex::new(code), AtomicUsize::new(0), Mutex::new(String::new()));
     Stub::start(move |request: &Request| match (request.method.as_str(), request.path.as_str()) {
-        ("POST", path) if path.ends_with("/stop") => missing(),
+        ("POST", path) if path.ends_with("/stop") => {
+            *code.lock().unwrap() = Some(143);
+            applied(&name.lock().unwrap(), "updated")
+        }
         ("POST", _) => {
             let sent: Value = serde_json::from_str(&request.body).unwrap();
             let new = sent["deployments"].as_object().unwrap().keys().next().unwrap().clone();
             name.lock().unwrap().clone_from(&new);
             applied(&new, "created")
         }
-        ("DELETE", _) => {
-            is_deleted.store(true, Ordering::SeqCst);
-            Answer::Json(200, r#"{"revision":9}"#.to_owned())
-        }
+        ("DELETE", _) => Answer::Json(200, r#"{"revision":9}"#.to_owned()),
         ("GET", path) if path.contains("/logs") => {
             let line = |stream: &str, text: &str| {
                 format!("data: {}\n\n", json!({ "instance": ID, "node": "host-1", "stream": stream, "line": text }))
@@ -223,8 +225,8 @@ fn job_runner(code: Option<i32>) -> Stub {
             Answer::Events(line("stdout", "hello") + &line("stderr", "oh") + "event: end\n\n", Cut::Orderly)
         }
         ("GET", path) if path.starts_with("/deployments?") => Answer::Json(200, "[]".to_owned()),
-        _ if is_deleted.load(Ordering::SeqCst) => missing(),
         _ => {
+            let code = *code.lock().unwrap();
             let exit = json!({ "code": code, "signal": null, "oom_killed": false, "started_at": null, "finished_at": null, "node": "n" });
             let has_ended = code.is_some() && looks.fetch_add(1, Ordering::SeqCst) > 0;
             let status = if has_ended { "failed" } else { "running" };
@@ -275,7 +277,7 @@ fn interrupt(child: &std::process::Child) {
 }
 
 #[test]
-fn ctrl_c_deletes_the_job_if_the_cluster_cannot_stop_it() {
+fn ctrl_c_stops_the_job_and_keeps_it() {
     let (home, stub) = (Home::new(), job_runner(None));
     let mut command: Command = home.command(&stub.address, &["run", "alpine", "sleep", "1000"]);
     let child = command.env("RING_TOKEN", "x").stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -285,7 +287,8 @@ fn ctrl_c_deletes_the_job_if_the_cluster_cannot_stop_it() {
     let error = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(130), "{error}");
     assert!(error.contains("stopping job default/alpine-"), "{error}");
-    assert!(stub.seen().iter().any(|request| request.method == "DELETE"));
+    assert!(stub.seen().iter().any(|request| request.path.ends_with("/stop")));
+    assert!(stub.seen().iter().all(|request| request.method != "DELETE"));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::support::{Answer, Home, Ran, Stub};
+use crate::support::{Answer, Home, Ran, Stub, judged};
 use serde_json::{Value, json};
 
 const OLD: &str = "1a2b0000-0000-7000-8000-000000000001";
@@ -33,6 +33,7 @@ fn versions(ready: usize, left: usize) -> Vec<Value> {
 
 /// Applies the workers of the first state. Each request for a list returns the next state.
 fn apply(states: Vec<Vec<Value>>, timeout: &str) -> Ran {
+    let states: Vec<Vec<_>> = states.into_iter().map(|state| state.into_iter().map(judged).collect()).collect();
     let looks = AtomicUsize::new(0);
     let stub = Stub::start(move |request| {
         let body = if request.method == "POST" {

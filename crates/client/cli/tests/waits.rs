@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::process::Stdio;
 use std::sync::{Mutex, mpsc};
 
-use crate::support::{Answer, Cut, Home, Request, Stub};
+use crate::support::{Answer, Cut, Home, Request, Stub, judged, with};
 use serde_json::{Value, json};
 
 const FIRST: &str = "1a2b0000-0000-7000-8000-000000000001";
@@ -21,12 +21,11 @@ fn manifest(names: &[&str]) -> String {
 }
 
 fn deployment(id: &str, name: &str, fields: &Value) -> Value {
-    let mut shown = json!({
+    let shown = json!({
         "id": id, "created_at": "2026-04-12T13:20:00Z", "updated_at": "2026-04-12T13:21:00Z", "status": "running",
         "namespace": "ci", "name": name, "kind": "job", "runtime": "docker", "image": "app:1", "replicas": 0, "desired_replicas": 1,
     });
-    shown.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
-    shown
+    judged(with(shown, fields.clone()))
 }
 
 fn exit(code: i32) -> Value {
@@ -128,7 +127,7 @@ fn wait_covers_all_deployments_and_returns_the_worst_result() {
 
 #[test]
 fn a_timeout_names_the_probe_that_fails() {
-    let unready = json!({ "kind": "worker", "replicas": 1, "ready_replicas": 0, "reason": "not_ready",
+    let unready = json!({ "kind": "worker", "replicas": 1, "ready_replicas": 0, "reason": "unproven",
         "health_checks": [{ "type": "http", "url": "http://localhost/", "interval": "1s", "timeout": "1s", "threshold": 3,
                             "on_failure": "alert", "readiness": true, "min_healthy_time": "1s", "start_period": "0s" }] });
     let script = Script::new("created", vec![(FIRST, "web", vec![unready])]);
@@ -169,14 +168,12 @@ fn an_unchanged_job_is_not_reported_as_if_it_had_run() {
     }
 }
 
-/// A control node that can run a job again, or an older one that rejects this.
-fn rerunning(is_new: bool) -> Stub {
-    Stub::start(move |request| match (request.method.as_str(), request.path.as_str()) {
-        ("POST", path) if path.ends_with("/restart") && !is_new => {
-            let body = r#"{"title":"x","status":409,"code":"object.state","detail":"it is a job, which runs once"}"#;
-            Answer::Problem(409, body.to_owned())
+/// A control node whose job has failed, and completes when it runs again.
+fn rerunning() -> Stub {
+    Stub::start(|request| match (request.method.as_str(), request.path.as_str()) {
+        ("POST", "/deployments?rerun=true") => {
+            Answer::Json(200, with(applied(&[(SECOND, "test")], "replaced"), json!({ "reruns": [SECOND] })).to_string())
         }
-        ("POST", "/deployments?rerun=true") => Answer::Json(200, applied(&[(FIRST, "test")], "unchanged").to_string()),
         ("POST", _) => Answer::Json(200, applied(&[(SECOND, "test")], "replaced").to_string()),
         ("GET", path) if path == format!("/deployments/{SECOND}") => {
             Answer::Json(200, deployment(SECOND, "test", &ended(0)).to_string())
@@ -189,27 +186,17 @@ fn rerunning(is_new: bool) -> Stub {
 }
 
 #[test]
-fn a_job_runs_again_on_every_release() {
-    for is_new in [true, false] {
-        let stub = rerunning(is_new);
-        let ran = Home::new().run(&stub.address, &["deployment", "rerun", "ci/test", "--wait"]);
-        assert_eq!(ran.code, 0, "{}", ran.err);
-        assert_eq!(ran.out, format!("deployment ci/test runs again (id {SECOND})\n"));
-        let posts: Vec<_> = stub.seen().into_iter().filter(|request| request.method == "POST").collect();
-        assert_eq!(posts[0].path, format!("/deployments/{FIRST}/restart"));
-        if !is_new {
-            assert_eq!(posts[1].path, "/deployments?force=true");
-            let sent: Value = serde_json::from_str(&posts[1].body).unwrap();
-            assert_eq!(
-                (&sent["deployments"]["test"]["image"], &sent["deployments"]["test"]["kind"]),
-                (&json!("app:1"), &json!("job"))
-            );
-        }
-        let ran = apply(&rerunning(is_new), &manifest(&["test"]), &["--wait", "--rerun"]);
-        assert_eq!(ran.code, 0, "{}", ran.err);
-        assert!(ran.out.ends_with(&format!("deployment ci/test runs again (id {SECOND})\n")), "{}", ran.out);
-    }
-    let ran = Home::new().run(&rerunning(true).address, &["deployment", "restart", "ci/test"]);
+fn a_job_runs_again_with_one_request() {
+    let stub = rerunning();
+    let ran = Home::new().run(&stub.address, &["deployment", "rerun", "ci/test", "--wait"]);
+    assert_eq!(ran.code, 0, "{}", ran.err);
+    assert_eq!(ran.out, format!("deployment ci/test runs again (id {SECOND})\n"));
+    let ran = apply(&stub, &manifest(&["test"]), &["--wait", "--rerun"]);
+    assert_eq!(ran.code, 0, "{}", ran.err);
+    assert!(ran.out.ends_with(&format!("deployment ci/test runs again (id {SECOND})\n")), "{}", ran.out);
+    let posts: Vec<_> = stub.seen().into_iter().filter(|request| request.method == "POST").map(|request| request.path).collect();
+    assert_eq!(posts, [&format!("/deployments/{FIRST}/restart"), "/deployments?rerun=true"]);
+    let ran = Home::new().run(&stub.address, &["deployment", "restart", "ci/test"]);
     assert!(ran.code == 1 && ran.err.contains("ring deployment rerun ci/test"), "{}", ran.err);
 }
 

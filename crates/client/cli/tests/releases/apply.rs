@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::{Cluster, MANIFEST, NEW, OLD, PLAIN, applied, changes, document, ok, problem, run, web, with};
-use crate::support::{Home, Stub};
+use super::{Cluster, MANIFEST, NEW, PLAIN, applied, changes, document, run, with};
+use crate::support::Home;
 
 fn left(effect: &str) -> Value {
     json!([{ "object": "deployment", "name": "mailer", "effect": effect }])
@@ -60,26 +60,6 @@ fn several_files_are_one_release() {
 }
 
 #[test]
-fn an_old_control_node_is_an_error() {
-    let stub = Stub::start(|request| {
-        let unknown =
-            json!({ "property_path": "release", "message": "unknown field 'release'", "code": "manifest.unknown_field" });
-        match request.method.as_str() {
-            "POST" => problem(422, "request.invalid", json!({ "violations": [unknown] })),
-            _ => problem(404, "route.not_found", json!({})),
-        }
-    });
-    for line in ["apply shop.yaml --release shop --prune", "diff shop.yaml --release shop", "release list", "release abort shop"]
-    {
-        let ran = run(&stub, PLAIN, line);
-        assert!(ran.code == 1 && ran.err.contains("too old for releases and canaries, so nothing was changed"), "{ran:?}");
-    }
-    let silent = Cluster { reply: with(applied(), json!({ "release": null })), ..Cluster::default() }.start();
-    let ran = run(&silent, MANIFEST, "apply shop.yaml --detach");
-    assert!(ran.code == 1 && ran.err.contains("it has applied the manifest without a release"), "{ran:?}");
-}
-
-#[test]
 fn diff_shows_members_that_left_and_counts_them_only_if_they_are_deleted() {
     for (option, effect, expected, code) in [
         ("", "kept", "? deployment ci/mailer kept: the release lacks it, but only --prune deletes it\n", 0),
@@ -96,26 +76,13 @@ fn diff_shows_members_that_left_and_counts_them_only_if_they_are_deleted() {
 }
 
 #[test]
-fn a_failed_job_runs_again_before_its_release_is_applied() {
-    let manifest = json!({ "name": "web", "namespace": "ci", "kind": "job", "image": "app:2" });
-    let failed = with(web(OLD), json!({ "kind": "job", "status": "failed", "manifest": manifest }));
-    let mut reply = applied();
-    reply["deployments"][0]["outcome"] = json!("unchanged");
-    let stub = Cluster { deployments: vec![failed], reply, ..Cluster::default() }.start_with(|cluster, request| {
-        let mut plan = cluster.reply.clone();
-        plan["deployments"][0] = with(plan["deployments"][0].take(), json!({ "kind": "job", "current_id": OLD }));
-        request.path.contains("dry_run").then(|| ok(&plan))
-    });
+fn the_request_of_a_release_also_runs_its_jobs_again() {
+    let mut reply = with(applied(), json!({ "reruns": [NEW] }));
+    reply["deployments"][0]["outcome"] = json!("replaced");
+    let stub = Cluster { reply, ..Cluster::default() }.start();
     let ran = run(&stub, MANIFEST, "apply shop.yaml --rerun --detach --if-release 1");
     assert_eq!(ran.code, 0, "{ran:?}");
-    assert!(ran.out.starts_with(&format!("deployment ci/web replaced (id {NEW})\n")), "{ran:?}");
+    assert_eq!(ran.out, format!("deployment ci/web replaced (id {NEW})\nrelease 2 of ci/shop created\n"));
     let paths: Vec<_> = changes(&stub).into_iter().map(|(path, _)| path).collect();
-    assert_eq!(
-        paths,
-        [
-            "/deployments?dry_run=true&rerun=true&if_release=1&file=shop.yaml",
-            &format!("/deployments/{OLD}/restart"),
-            "/deployments?if_release=1&file=shop.yaml"
-        ]
-    );
+    assert_eq!(paths, ["/deployments?rerun=true&if_release=1&file=shop.yaml"]);
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Cluster, NEW, OLD, applied, canary, changes, document, release, run, updating, web, with};
+use super::{Cluster, NEW, OLD, applied, canary, changes, document, ok, release, run, updating, web, with};
 use crate::support::Home;
 
 fn history() -> Vec<Value> {
@@ -102,7 +102,11 @@ fn diff_compares_two_releases() {
 #[test]
 fn both_promotions_name_their_deployments() {
     let reply = with(applied(), json!({ "from": 2, "release": release(2, "progressing", NEW) }));
-    let stub = Cluster { deployments: vec![updating()], releases: history(), reply, ..Cluster::default() }.start();
+    let stub =
+        Cluster { deployments: vec![updating()], releases: history(), reply, ..Cluster::default() }.start_with(|_, request| {
+            let is_single = request.path == format!("/deployments/{NEW}/promote");
+            is_single.then(|| ok(&with(applied(), json!({ "release": null }))))
+        });
     for line in ["release promote shop", "deployment promote web"] {
         assert_eq!(run(&stub, "", line).out, format!("deployment ci/web promoted (id {NEW})\n"));
     }
@@ -112,15 +116,16 @@ fn both_promotions_name_their_deployments() {
 
 #[test]
 fn inspect_shows_the_release_the_canary_and_the_fields_of_the_manifest() {
-    let mount = json!({ "type": "bind", "source": "/a", "destination": "/b", "driver": "local", "permission": "rw" });
-    let manifest =
-        json!({ "name": "web", "update": { "parallelism": "25%" }, "volumes": [with(mount.clone(), json!({ "shared": true }))] });
+    let mount =
+        json!({ "type": "bind", "source": "/a", "destination": "/b", "driver": "local", "permission": "rw", "shared": true });
+    let manifest = json!({ "name": "web", "update": { "parallelism": "25%" }, "volumes": [mount] });
     let deployments = vec![with(updating(), json!({ "release": "shop", "volumes": [mount], "manifest": manifest }))];
     let stub = Cluster { deployments, releases: history(), canaries: vec![canary("observing")], ..Cluster::default() }.start();
     let words = |line| run(&stub, "", line).out.split_whitespace().collect::<Vec<_>>().join(" ");
     let rates = "is observed with 10% of the clients; errors: new 0.50% of 200 requests, old 0.10% of 2000 requests";
     let shown = words("deployment inspect web");
-    assert!(shown.ends_with(&format!("release shop canary {rates} update parallelism 25% volumes[0].shared true")), "{shown}");
+    assert!(shown.ends_with(&format!("release shop canary {rates} update parallelism 25%")), "{shown}");
+    assert_eq!(shown.matches("shared true").count(), 1, "{shown}");
     let all = document(&run(&stub, "", "deployment inspect web -o json"));
     assert_eq!((&all["id"], &all["manifest"], &all["canary"]["phase"]), (&json!(NEW), &manifest, &json!("observing")));
 

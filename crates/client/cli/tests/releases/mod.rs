@@ -8,18 +8,13 @@ use std::sync::Mutex;
 
 use serde_json::{Value, json};
 
-use crate::support::{Answer, Home, Ran, Request, Stub};
+use crate::support::{Answer, Home, Ran, Request, Stub, judged, with};
 
 const OLD: &str = "1a2b0000-0000-7000-8000-000000000001";
 const NEW: &str = "1a2b0000-0000-7000-8000-000000000002";
 const TIME: &str = "2026-04-12T13:20:00Z";
 const PLAIN: &str = "deployments:\n  web: {namespace: ci, image: 'app:2'}\n";
 const MANIFEST: &str = "release: shop\ndeployments:\n  web: {namespace: ci, image: 'app:2'}\n";
-
-fn with(mut base: Value, fields: Value) -> Value {
-    base.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
-    base
-}
 
 /// A ready version of the worker `web`.
 fn web(id: &str) -> Value {
@@ -92,14 +87,15 @@ impl Cluster {
             let found = all.iter().find(|one| one[key].to_string().trim_matches('"') == wanted);
             found.map_or_else(|| problem(404, "object.not_found", json!({})), ok)
         };
+        let deployments: Vec<_> = self.deployments.iter().cloned().map(judged).collect();
         match path.split('/').skip(1).collect::<Vec<_>>()[..] {
             _ if request.method == "POST" => ok(&self.reply),
-            ["deployments"] => list(&self.deployments),
+            ["deployments"] => list(&deployments),
             ["releases"] => list(&self.releases),
             ["canaries"] => list(&self.canaries),
             ["releases", _, _, "diff"] => ok(&self.reply),
             ["releases", _, _, number] => find(&self.releases, "number", number),
-            ["deployments", id] => find(&self.deployments, "id", id),
+            ["deployments", id] => find(&deployments, "id", id),
             _ => problem(404, "object.not_found", json!({})),
         }
     }

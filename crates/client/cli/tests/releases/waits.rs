@@ -101,7 +101,8 @@ fn a_canary_that_needs_a_promotion_has_its_own_exit_code() {
 
 /// Release 2, whose version the automatic rollback has already removed.
 fn failed() -> Value {
-    with(release(2, "failed", NEW), json!({ "on_failure": "rollback", "message": "worker 'web' failed: exited with code 3" }))
+    let message = "worker 'web' failed: exited with code 3";
+    with(release(2, "failed", NEW), json!({ "on_failure": "rollback", "message": message, "failed_member": "web" }))
 }
 
 fn archive() -> Answer {
@@ -170,6 +171,7 @@ fn a_release_prints_each_cause_once() {
             if looks.fetch_add(usize::from(counts), Ordering::SeqCst) > 5 {
                 cluster.releases[0]["status"] = json!(status);
                 cluster.releases[0]["message"] = json!(message);
+                cluster.releases[0]["failed_member"] = json!((status == "failed").then_some("web"));
             }
             request.path.starts_with(&format!("/deployments/{NEW}/logs")).then(|| ok(&output))
         });

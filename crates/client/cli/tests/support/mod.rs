@@ -1,6 +1,8 @@
 //! Simulated control nodes, and the client as a process.
 #![allow(dead_code, clippy::unwrap_used, reason = "test support: each test program uses a part of it")]
 
+mod deployments;
+
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -11,6 +13,8 @@ use std::sync::{Arc, Mutex};
 use tokio_tungstenite::tungstenite::WebSocket;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::Role;
+
+pub(crate) use deployments::{judged, with};
 
 pub(crate) type Socket = WebSocket<TcpStream>;
 

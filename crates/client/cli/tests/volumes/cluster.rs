@@ -3,15 +3,11 @@
 use ring_types::NodeCapacity;
 use serde_json::{Value, json};
 
+pub(super) use crate::support::with;
 use crate::support::{Answer, Home, Ran, Stub};
 
 pub(super) const ID: &str = "1a2b0000-0000-7000-8000-000000000001";
 pub(super) const TIME: &str = "2026-04-12T13:20:00Z";
-
-pub(super) fn with(mut object: Value, more: Value) -> Value {
-    object.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-    object
-}
 
 pub(super) fn volume(name: &str) -> Value {
     json!({ "id": ID, "namespace": "shop", "name": name, "driver": "local", "node": "a", "node_id": ID, "used_by": ["db"] })
