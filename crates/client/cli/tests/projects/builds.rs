@@ -26,7 +26,7 @@ fn equal_builds_run_once_after_their_dependencies_for_the_platform_of_the_nodes(
     assert!(builds.len() == 2 && builds[0].contains("base"), "{builds:?}");
     assert!(["linux/arm64", "shop-a", "shop-b"].iter().all(|text| builds[1].contains(text)), "{builds:?}");
     assert!(sent["b"]["image"] == stored("b") && messages.contains("shop/c | step 1 done"), "{sent} {messages}");
-    assert_eq!(station.changes()[2..], ["/namespaces/shop/images", "/secrets", "/deployments?file=compose.yaml"]);
+    assert_eq!(station.changes()[2..], ["/namespaces/shop/images", "/deployments?file=compose.yaml"]);
     assert_eq!(station.apply("shop").0, sent);
 }
 
@@ -39,11 +39,9 @@ fn a_failed_build_changes_nothing() {
 #[test]
 fn a_rejection_of_the_server_precedes_all_builds() {
     let station = project("a: {build: .}");
-    for (text, code, message, exit) in
-        [("dry_run", ErrorCode::Forbidden, "rejected", 2), ("/images", ErrorCode::RouteNotFound, "too old", 1)]
-    {
-        station.cluster().rejects = Some((text, code));
-        assert_eq!((station.fails("apply shop", message).code, station.builds().len()), (exit, 0));
+    for text in ["dry_run", "/images"] {
+        station.cluster().rejects = Some((text, ErrorCode::Forbidden));
+        assert_eq!((station.fails("apply shop", "rejected").code, station.builds().len()), (2, 0));
     }
 }
 

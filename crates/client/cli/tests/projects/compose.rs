@@ -123,22 +123,22 @@ fn errors_prevent_only_an_apply() {
 fn a_failed_job_runs_again_until_it_completes() {
     let station = Workstation::with(&[("shop/compose.yaml", "services: {migrate: {image: i, x-ring: {kind: job}}}")]);
     let first = station.apply("shop").0;
-    station.cluster().status = Some("failed");
-    let second = station.apply("shop").0;
-    assert_ne!(first, second);
-    station.cluster().status = Some("completed");
-    assert_eq!(station.apply("shop").0, second);
+    for (status, repeated) in [("failed", "migrate"), ("completed", "")] {
+        station.cluster().status = Some(status);
+        assert_eq!(station.repeated_by("shop").0, repeated, "{status}");
+        assert_eq!(station.apply("shop").0, first);
+    }
 }
 
 #[test]
 fn a_service_that_has_exited_starts_again() {
     let station = Workstation::with(&[("shop/compose.yaml", "services: {db: {image: i}}")]);
-    let first = station.apply("shop").0;
+    station.apply("shop");
     station.cluster().status = Some("completed");
-    let (second, messages) = station.apply("shop");
-    assert!(first != second && messages.contains("shop/db starts again"), "{messages}");
+    let (repeated, messages) = station.repeated_by("shop");
+    assert!(repeated == "db" && messages.contains("shop/db starts again"), "{messages}");
     station.cluster().status = None;
-    assert_eq!(station.apply("shop").0, second);
+    assert_eq!(station.repeated_by("shop").0, "");
 }
 
 #[test]
@@ -150,9 +150,9 @@ fn pull_policy_always_updates_a_service_unless_its_tag_has_stayed() {
         ("image: 'pulled:1'", 6, false),
     ] {
         let station = Workstation::with(&[("shop/compose.yaml", &format!("services: {{web: {{{service}}}}}"))]);
-        let first = station.apply("shop").0;
+        station.apply("shop");
         station.cluster().image_digest = Some(format!("sha256:{deployed:064}"));
-        assert_eq!(station.apply("shop").0 != first, is_updated, "{service} {deployed}");
+        assert_eq!(station.repeated_by("shop").0 == "web", is_updated, "{service} {deployed}");
     }
 }
 

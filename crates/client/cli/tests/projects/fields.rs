@@ -62,26 +62,43 @@ fn a_value_that_an_env_file_cuts_at_a_dollar_sign_is_reported() {
     assert!(error.ends_with("ring.yaml --strict-env\n"), "{error}");
 }
 
+const SECRET_USER: &str = "deployments: {a: {image: i, labels: [x=1], environment: {K: {secretRef: key}}}, b: {image: i}}";
+
 #[test]
-fn a_changed_secret_updates_only_its_users() {
+fn secrets_are_a_part_of_the_apply_and_never_printed() {
     let station = Workstation::with(&[
-        ("deploy/a.yaml", "deployments: {a: {image: i, labels: [x=1], environment: {K: {secretRef: key}}}, b: {image: i}}"),
+        ("deploy/a.yaml", SECRET_USER),
         ("deploy/b.yaml", "secrets: {key: {file: key.txt}}"),
         ("deploy/key.txt", "hush\n"),
     ]);
-    let (first, messages) = station.apply("--verbose deploy");
-    assert!(!messages.contains("hush") && first["a"]["labels"]["x"] == "1", "{messages}");
-    assert!(station.server.seen().iter().any(|request| request.path == "/secrets" && request.body.contains(r#""hush\n""#)));
-    assert_eq!(station.apply("deploy").0, first);
+    let ((sent, messages), encoded) = (station.apply("--verbose deploy"), "aHVzaAo=");
+    assert!(!messages.contains("hush") && !messages.contains(encoded), "{messages}");
+    assert_eq!(sent["a"]["labels"], json!({ "x": "1" }));
+    assert_eq!(station.cluster().secret_values, Some(json!({ "default/key": encoded })));
+    assert_eq!(station.changes(), ["/deployments"]);
+}
+
+#[test]
+fn secrets_that_exceed_the_request_precede_it_and_update_only_their_users() {
+    let value = "x".repeat(256 << 10);
+    let unused =
+        (0..ring_api::MAX_BODY / value.len()).map(|i| format!(", unused-{i}: {{file: key.txt}}")).collect::<Vec<_>>().concat();
+    let manifest = format!("{SECRET_USER}\nsecrets: {{key: {{file: key.txt}}{unused}}}");
+    let station = Workstation::with(&[("ring.yaml", &manifest), ("key.txt", &value)]);
+    let (repeated, messages) = station.repeated_by("");
+    assert!(repeated.is_empty() && messages.contains("the secrets do not fit into the request"), "{messages}");
+    assert!(station.changes().ends_with(&["/secrets".to_owned(), "/deployments".to_owned()]));
+    assert_eq!(station.cluster().secret_values, None);
+    assert_eq!(station.repeated_by("").0, "");
     station.cluster().secret_time = Some("2026-02-01T00:00:00.000Z");
-    let second = station.apply("deploy").0;
-    assert!(second["a"] != first["a"] && second["b"] == first["b"], "{second}");
+    assert_eq!(station.repeated_by("").0, "a");
 }
 
 #[test]
 fn a_script_is_executable_unless_this_breaks_an_earlier_deployment() {
     let manifest = "name: a\nimage: i\nvolumes: ['./start.sh:/start.sh:ro']";
     let station = Workstation::with(&[("ring.yaml", manifest), ("start.sh", "#!/bin/sh")]);
+    station.apply("");
     station.make_executable("start.sh");
     let mode = || station.apply("").0["a"]["volumes"][0]["mode"].clone();
     assert!(mode().is_null(), "an unchanged worker that runs");
@@ -100,7 +117,7 @@ fn the_options_of_run_become_fields() {
     let job = &sent["deployments"]["a"];
     assert_eq!(
         json!([job["entrypoint"], job["working_dir"], job["command"][1], job["volumes"][1]["source"]]),
-        json!([[], "/x", "$HOME", "data"])
+        json!(["", "/x", "$HOME", "data"])
     );
     assert!(job["volumes"][0]["upload"]["image"].as_str().unwrap().starts_with("ring.internal/upload/"));
 }

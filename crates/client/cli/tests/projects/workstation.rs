@@ -10,7 +10,7 @@ use ring_api::model::{AppliedRelease, Image, VolumeStatus};
 use ring_api::problem::Problem;
 use serde_json::{Value, json};
 
-use crate::support::{Answer, Home, Ran, Request, Stub};
+use crate::support::{Answer, Home, Ran, Request, Stub, judged, with};
 
 const TIME: &str = "2026-01-01T00:00:00.000Z";
 
@@ -38,6 +38,10 @@ esac
 #[derive(Default)]
 pub(super) struct Cluster {
     applied: Value,
+    /// The labels that the last apply has named in `repeat`.
+    repeated: Vec<String>,
+    /// The field `secret_values` of the last apply.
+    pub(super) secret_values: Option<Value>,
     /// The volumes of the namespace `shop` that have data.
     pub(super) volumes: Vec<&'static str>,
     /// The status of all deployments. The default is `running`.
@@ -52,11 +56,6 @@ fn id(number: usize) -> String {
     format!("00000000-0000-4000-8000-{number:012}")
 }
 
-fn with(mut base: Value, fields: Value) -> Value {
-    base.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
-    base
-}
-
 impl Cluster {
     fn deployments(&self) -> Vec<Value> {
         let manifest = Manifest::from_json(self.applied.to_string().as_bytes()).unwrap_or_default();
@@ -69,14 +68,17 @@ impl Cluster {
                 "release": "shop", "ports": spec.ports,
                 "volumes": written["volumes"].as_array().cloned().unwrap_or_default() })
         });
-        all.collect()
+        all.map(judged).collect()
     }
 
-    fn apply(&mut self, request: &Request, body: Value) -> Value {
+    fn apply(&mut self, request: &Request, mut body: Value) -> Value {
         let release = Manifest::from_json(request.body.as_bytes()).unwrap().release.map(|_| AppliedRelease::default());
         let mut planned = Vec::new();
+        let secret_values = body.as_object_mut().unwrap().remove("secret_values");
         if !request.path.contains("dry_run") {
-            self.applied = body;
+            (self.applied, self.secret_values) = (body, secret_values);
+            self.repeated =
+                request.path.split(['?', '&']).filter_map(|pair| pair.strip_prefix("repeat=")).map(Into::into).collect();
         } else if self.applied == body {
             let unchanged =
                 |one: Value| with(json!({ "label": one["name"], "outcome": "unchanged", "current_id": one["id"] }), one);
@@ -168,6 +170,13 @@ impl Workstation {
     pub(super) fn apply(&self, arguments: &str) -> (Value, String) {
         let ran = self.succeeds(&format!("apply --detach {arguments}"));
         (self.cluster().applied["deployments"].clone(), ran.err)
+    }
+
+    /// Returns the labels of the deployments for which the request wants new instances, and the messages.
+    #[track_caller]
+    pub(super) fn repeated_by(&self, arguments: &str) -> (String, String) {
+        let messages = self.apply(arguments).1;
+        (self.cluster().repeated.join(" "), messages)
     }
 
     /// Expects an error with this text, and no change of the cluster.
