@@ -27,6 +27,12 @@ fn read_by(spec: &Specification, values: &PinnedSecrets) -> PinnedSecrets {
     spec.secret_refs().into_iter().filter_map(|name| Some((name.to_owned(), *values.get(name)?))).collect()
 }
 
+fn labelled(request: &ApplyDeployment, label: String) -> ApplyDeployment {
+    let mut spec = Specification::clone(&request.spec);
+    spec.labels.insert(CHANGED_LABEL.to_owned(), label);
+    ApplyDeployment { spec: Arc::new(spec), ..request.clone() }
+}
+
 impl Tx<'_> {
     /// Stores the values of a manifest. Returns their numbers, and the deployments with the label for their values.
     pub(super) fn store_values(
@@ -72,10 +78,17 @@ impl Tx<'_> {
     fn with_label(&self, request: &ApplyDeployment, values: &AppliedValues) -> ApplyDeployment {
         let (namespace, name) = (&request.spec.namespace, &request.spec.name);
         let pins = values.get(namespace).map(|values| read_by(&request.spec, values)).unwrap_or_default();
-        if pins.is_empty() {
-            return request.clone();
-        }
         let current = self.state.deployment_named(namespace, name);
+        if pins.is_empty() {
+            // A request without values, such as a plan, changes none.
+            let reads_secrets = !request.spec.secret_refs().is_empty();
+            return match current.and_then(|current| current.spec.labels.get(CHANGED_LABEL)) {
+                Some(label) if reads_secrets && !request.spec.labels.contains_key(CHANGED_LABEL) => {
+                    labelled(request, label.clone())
+                }
+                _ => request.clone(),
+            };
+        }
         let running = current.into_iter().chain(current.and_then(|current| self.state.parent_of(current)));
         let previous = current.and_then(|current| current.previous.as_deref()).map(|one| (&one.spec, &one.secrets));
         let known: Vec<_> = running.map(|one| (&one.spec, &one.membership.secrets)).chain(previous).collect();
@@ -86,9 +99,7 @@ impl Tx<'_> {
             let mut labels = (first.0..).map(|time| Timestamp(time).to_string());
             labels.find(|label| known.iter().all(|(spec, _)| spec.labels.get(CHANGED_LABEL) != Some(label))).unwrap_or_default()
         });
-        let mut spec = Specification::clone(&request.spec);
-        spec.labels.insert(CHANGED_LABEL.to_owned(), label);
-        ApplyDeployment { spec: Arc::new(spec), ..request.clone() }
+        labelled(request, label)
     }
 
     fn last_change(&self, namespace: &Name, pins: &PinnedSecrets) -> Timestamp {

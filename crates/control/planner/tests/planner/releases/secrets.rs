@@ -91,6 +91,15 @@ fn only_another_value_replaces_the_instances_and_a_rollback_restores_it() {
 }
 
 #[test]
+fn a_request_without_values_keeps_the_version() {
+    let mut world = cluster();
+    deploy(&mut world, None, &[reader("web", "1")], "old");
+    let first = current(&world, "web");
+    assert_eq!(world.change(reader("web", "1"), false).id, first);
+    assert_eq!(next_start(&world, "web"), "1 old");
+}
+
+#[test]
 fn neither_a_rollback_nor_an_old_pipeline_undoes_a_rotation() {
     for mode in MODES {
         let mut world = cluster();
