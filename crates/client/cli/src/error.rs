@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use ring_api::client::{ClientError, HostError};
+use ring_api::manifest::ManifestError;
 use ring_config::ConfigError;
 use ring_types::{Violation, without_error_number};
 
@@ -223,6 +224,17 @@ exits! {
 impl CliError {
     pub(crate) fn failed(message: impl Into<String>, hint: impl Into<String>) -> Self {
         Self::Failed { message: message.into(), details: Vec::new(), hint: Some(hint.into()) }
+    }
+
+    pub(crate) fn in_file(file: &str, error: ManifestError) -> Self {
+        match error {
+            ManifestError::Syntax { message } => Self::Syntax { file: file.to_owned(), message },
+            // The message names the next step.
+            ManifestError::Foreign { message } => {
+                Self::Failed { message: format!("{file}: {message}"), details: Vec::new(), hint: None }
+            }
+            ManifestError::Invalid(violations) => Self::Invalid { file: file.to_owned(), violations },
+        }
     }
 
     /// The end of a wait, for an operation with next steps of its own.

@@ -65,7 +65,7 @@ pub(crate) fn from_manifests(
     let (variables, namespace) = (variables(&args.env_files)?, context.namespace(args.namespace.as_ref()));
     let load = |file: &Input| {
         let source = Source { folder: &file.folder, namespace: &namespace, variables: &variables, missing, needs };
-        let manifest = from_text(&file.text, source, args.strict_env).map_err(|error| in_file(&file.name, error))?;
+        let manifest = from_text(&file.text, source, args.strict_env).map_err(|error| CliError::in_file(&file.name, error))?;
         Ok(LoadedFile { name: file.name.clone(), manifest })
     };
     let merged = merge::collect(files.iter().map(load).collect()).and_then(merge::merge);
@@ -99,17 +99,6 @@ pub(crate) fn from_options(json: &serde_json::Value, namespace: &Name) -> Result
     let (variables, missing) = (&Variables::default(), MissingVariables::Error);
     let source = Source { folder: Path::new("."), namespace, variables, missing, needs: Needs::Everything };
     from_tree(Node::from_json(json.to_string().as_bytes())?, source, Interpolated::default())
-}
-
-pub(crate) fn in_file(file: &str, error: ManifestError) -> CliError {
-    match error {
-        ManifestError::Syntax { message } => CliError::Syntax { file: file.to_owned(), message },
-        // The message names the next step.
-        ManifestError::Foreign { message } => {
-            CliError::Failed { message: format!("{file}: {message}"), details: Vec::new(), hint: None }
-        }
-        ManifestError::Invalid(violations) => CliError::Invalid { file: file.to_owned(), violations },
-    }
 }
 
 /// The hint for a wrong manifest ends with a command that checks it. That command needs the same variables.

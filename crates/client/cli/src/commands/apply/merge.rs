@@ -6,7 +6,6 @@ use ring_api::MAX_BODY;
 use ring_api::manifest::{ConfigEntry, DeploymentEntry, Manifest, NamespaceEntry};
 use ring_types::{ReleasePolicy, Violation};
 
-use super::load::in_file;
 use super::loaded::LoadedManifest;
 use crate::error::CliError;
 
@@ -72,7 +71,7 @@ pub(super) fn merge(mut files: Vec<LoadedFile>) -> Result<LoadedManifest, CliErr
         let message = format!("they have {size} bytes, at most {MAX_BODY} are allowed: apply them in several commands");
         return Err(CliError::Syntax { file: all, message });
     }
-    manifest.check_entries().map_err(|error| in_file(&all, error))?;
+    manifest.check_entries().map_err(|error| CliError::in_file(&all, error))?;
     let mut loaded = LoadedManifest { manifest, ..LoadedManifest::default() };
     for LoadedFile { name, manifest } in files {
         loaded.warnings.extend(manifest.warnings.iter().map(|warning| format!("{name}: {warning}")));

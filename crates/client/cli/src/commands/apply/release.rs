@@ -6,7 +6,6 @@ use ring_api::manifest::Manifest;
 use ring_api::model::{AppliedRelease, ApplyReply, PlanReply, ReleaseEffect, WarningKind, Warnings};
 use ring_types::{Name, ReleasePolicy};
 
-use super::load::in_file;
 use super::loaded::LoadedManifest;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
@@ -60,7 +59,7 @@ impl ReleaseArgs {
 fn set_name(manifest: &mut Manifest, name: &Name) -> Result<(), CliError> {
     let (on_failure, watch) = manifest.release.as_ref().map(|old| (old.on_failure, old.watch)).unwrap_or_default();
     manifest.release = Some(ReleasePolicy { name: name.clone(), on_failure, watch });
-    manifest.check_entries().map_err(|error| in_file(&format!("manifest with --release {name}"), error))
+    manifest.check_entries().map_err(|error| CliError::in_file(&format!("manifest with --release {name}"), error))
 }
 
 pub(crate) async fn apply(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions) -> Result<ApplyReply, CliError> {
