@@ -49,7 +49,7 @@ pub struct Backup {
     pub size_bytes: u64,
     /// Absent if another program has stored the backup.
     pub mode: Option<BackupMode>,
-    /// The identity of the data. An empty start, an import and a restore begin a new one. Absent for data of older releases.
+    /// The identity of the data. An empty start, an import and a restore begin a new one. Absent if it is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content: Option<String>,
     /// The volume now has other data, or none. No retention deletes such a backup.
