@@ -6,6 +6,9 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
+use ring_api::FORMAT_HEADER;
+use ring_types::DataFormat;
+
 /// A running proxy. It ends with the test process.
 pub(crate) struct LossyProxy {
     address: SocketAddr,
@@ -43,6 +46,15 @@ fn drop_reply(mut client: TcpStream, target: SocketAddr, lost: &Mutex<Vec<String
     let Ok(mut server) = TcpStream::connect(target) else { return };
     let mut request = [0; 16 * 1024];
     let Ok(read) = client.read(&mut request) else { return };
+    // A client asks for the data format before its first change.
+    if request.starts_with(b"GET /healthz") {
+        let head = format!(
+            "HTTP/1.1 200 OK\r\n{FORMAT_HEADER}: {}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
+            DataFormat::CURRENT
+        );
+        let _ = client.write_all(head.as_bytes());
+        return;
+    }
     let line = String::from_utf8_lossy(&request[..read]).lines().next().unwrap_or_default().to_owned();
     if server.write_all(&request[..read]).is_err() {
         return;
