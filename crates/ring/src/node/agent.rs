@@ -131,6 +131,12 @@ pub(super) fn join_token(path: &Path) -> anyhow::Result<String> {
     }
 }
 
+async fn announce(started: impl Future<Output = ()>, has_started: CancellationToken) {
+    started.await;
+    systemd::set_ready();
+    has_started.cancel();
+}
+
 /// Runs the agent until `stop`. After an internal error, it restarts. If the cluster has removed the node, it returns an error.
 /// `has_started` is cancelled when the agent has opened its ledger.
 async fn run(
@@ -173,13 +179,7 @@ async fn run(
         if let Some(output) = Telemetry::current().and_then(Telemetry::output) {
             agent.export_to(Arc::new(OtlpCollector(output)));
         }
-        let started = agent.started();
-        let has_started = has_started.clone();
-        let _ready = AbortOnDropHandle::new(tokio::spawn(async move {
-            started.await;
-            systemd::set_ready();
-            has_started.cancel();
-        }));
+        let _ready = AbortOnDropHandle::new(tokio::spawn(announce(agent.started(), has_started.clone())));
         let ended = tokio::select! {
             ended = agent.run(stop.clone().cancelled_owned()) => ended,
             () = signals::second_signal(&stop) => {

@@ -75,9 +75,8 @@ fn failing() -> FailingCheck {
     FailingCheck { check: 0, check_type: "http".into(), message: "HTTP 503".into() }
 }
 
-/// A worker with three replicas, of which two run.
-pub(crate) fn worker() -> Deployment {
-    let instance = |n: u32| Instance {
+fn instance(n: u32) -> Instance {
+    Instance {
         id: InstanceId(Uuid::from_u128(u128::from(n) + 0x21)),
         node: Some(format!("host-{n}")),
         node_id: None,
@@ -93,7 +92,11 @@ pub(crate) fn worker() -> Deployment {
         ready: n == 1,
         gpus: Vec::new(),
         failing_checks: (n == 2).then(failing).into_iter().collect(),
-    };
+    }
+}
+
+/// A worker with three replicas, of which two run.
+pub(crate) fn worker() -> Deployment {
     Deployment {
         id: DeploymentId(Uuid::from_u128(0x1a2b_0000_0000_0000_0000_0000_0000_0002)),
         created_at: TIME,

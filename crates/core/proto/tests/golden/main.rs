@@ -375,6 +375,50 @@ fn names_of_variant_examples() -> Vec<String> {
     .concat()
 }
 
+/// The examples that no list of variants or rows has.
+const OTHER_EXAMPLES: &[&str] = &[
+    "entry",
+    "spec_full",
+    "spec_plain",
+    "spec_service",
+    "apply_carrying",
+    "deployment_carrying",
+    "volume_nfs",
+    "token_used",
+    "token_of_trust_rule",
+    "deployment_begun",
+    "instance_begun",
+    "instance_moving",
+    "apply_rolling",
+    "outcomes_rolling",
+    "deployment_rolling",
+    "secret_put_sealed",
+    "bootstrap_with_key",
+    "bootstrap_at_level",
+    "bootstrap_without_format",
+    "command_RaiseLevel",
+    "node_drained_until_return",
+    "node_until_return",
+    "apply_stop_on_disconnect",
+    "node_silent",
+    "node_register_level",
+    "report_cut_off",
+    "report_epoch",
+    "report_volumes",
+    "node_silent_since",
+    "deployment_agent_too_old",
+    "secret_sealed",
+    "deployment_sealed",
+    "reseal_webhook",
+    "reseal_ingress",
+    "reseal_release",
+    "deployment_of_release",
+    "refusal_reason",
+    "refusal_audited",
+    "webhook_create_sealed",
+    "webhook_sealed",
+];
+
 #[test]
 fn examples_cover_all_kinds_and_files() {
     let given = names_of_variant_examples();
@@ -386,62 +430,22 @@ fn examples_cover_all_kinds_and_files() {
     if updating() {
         return; // The other tests are writing the files at the same time.
     }
-    let others = [
-        "entry",
-        "spec_full",
-        "spec_plain",
-        "spec_service",
-        "apply_carrying",
-        "deployment_carrying",
-        "volume_nfs",
-        "token_used",
-        "token_of_trust_rule",
-        "deployment_begun",
-        "instance_begun",
-        "instance_moving",
-        "apply_rolling",
-        "outcomes_rolling",
-        "deployment_rolling",
-        "secret_put_sealed",
-        "bootstrap_with_key",
-        "bootstrap_at_level",
-        "bootstrap_without_format",
-        "command_RaiseLevel",
-        "node_drained_until_return",
-        "node_until_return",
-        "apply_stop_on_disconnect",
-        "node_silent",
-        "node_register_level",
-        "report_cut_off",
-        "report_epoch",
-        "report_volumes",
-        "node_silent_since",
-        "deployment_agent_too_old",
-        "secret_sealed",
-        "deployment_sealed",
-        "reseal_webhook",
-        "reseal_ingress",
-        "reseal_release",
-        "deployment_of_release",
-        "refusal_reason",
-        "refusal_audited",
-        "webhook_create_sealed",
-        "webhook_sealed",
-    ]
-    .into_iter()
-    .chain(command::fourth_level().map(|(example, _)| example))
-    .chain(object::fourth_level().map(|(example, _)| example))
-    .chain(data::rows().map(|(example, _)| example))
-    .chain(pipelines::commands().map(|(example, _)| example))
-    .chain(pipelines::rows().map(|(example, _)| example))
-    .chain(servers::commands().map(|(example, _)| example))
-    .chain(servers::rows().map(|(example, _)| example))
-    .chain(network::rows().map(|(example, _)| example))
-    .chain(ingress::rows().map(|(example, _)| example))
-    .chain(host::rows().map(|(example, _)| example))
-    .chain(jobs::rows().map(|(example, _)| example))
-    .chain(object::exits().map(|(example, _)| example))
-    .chain(webhook::others().map(|(example, _)| example));
+    let others = OTHER_EXAMPLES
+        .iter()
+        .copied()
+        .chain(command::fourth_level().map(|(example, _)| example))
+        .chain(object::fourth_level().map(|(example, _)| example))
+        .chain(data::rows().map(|(example, _)| example))
+        .chain(pipelines::commands().map(|(example, _)| example))
+        .chain(pipelines::rows().map(|(example, _)| example))
+        .chain(servers::commands().map(|(example, _)| example))
+        .chain(servers::rows().map(|(example, _)| example))
+        .chain(network::rows().map(|(example, _)| example))
+        .chain(ingress::rows().map(|(example, _)| example))
+        .chain(host::rows().map(|(example, _)| example))
+        .chain(jobs::rows().map(|(example, _)| example))
+        .chain(object::exits().map(|(example, _)| example))
+        .chain(webhook::others().map(|(example, _)| example));
     let examples: BTreeSet<String> = given.into_iter().chain(others.map(str::to_owned)).collect();
     let files = fs::read_dir(file("x").parent().unwrap()).unwrap().map(|f| f.unwrap().path());
     let files = files.filter(|path| path.extension().is_some_and(|e| e == "hex"));
