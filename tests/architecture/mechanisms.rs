@@ -12,7 +12,7 @@ const MECHANISMS: &[(&str, &str, &[&str])] = &[
     (
         ".lock().unwrap_or_else(",
         "ring_support::lock",
-        &["support/src/lib.rs", "init/as_container.rs", "init/guest.rs", "init/reaper.rs"],
+        &["support/src/lib.rs", "api/src/client/format_check.rs", "init/as_container.rs", "init/guest.rs", "init/reaper.rs"],
     ),
     ("cause.source()", "ring_types::causes", &[]),
     ("error.source()", "ring_types::causes", &["types/src/values/error_text.rs"]),

@@ -54,7 +54,7 @@ impl Forwarding {
         let users = self.file.read()?.map(|record| record.users).unwrap_or_default();
         let mut record = Record::new(of_host(interfaces::names()?), users)?;
         record.users.insert(self.user);
-        // The record and the rules come first, so that a crash leaves no router and no change that nobody reverts.
+        // The record and the rules come first, so that a crash leaves no router and no change without its record.
         self.file.write(&record)?;
         guard::apply(&record.interfaces).await?;
         set("1")

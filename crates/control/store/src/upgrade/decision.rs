@@ -103,7 +103,7 @@ pub(super) fn next_step(me: u64, known: &Known) -> Step {
 fn winner(known: &Known) -> Option<&Candidate> {
     let votes = || known.values().filter_map(Progress::vote);
     let elected = votes().find(|candidate| candidate.has_majority(known, |voter| voter.vote() == Some(candidate)));
-    // Split votes: when all have voted, nobody can get a majority later, and the greatest candidate has the newest log of all.
+    // Split votes: when all have voted, no offer can get a majority later, and the greatest candidate has the newest log of all.
     elected.or_else(|| votes().max().filter(|greatest| greatest.has_all(known, |voter| voter.vote().is_some())))
 }
 

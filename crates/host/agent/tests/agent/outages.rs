@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use ring_runtime::{FakeCall, FakeRuntime, FakeScript, Observed};
 use ring_types::{
-    CheckAction, CheckSpec, ExitOutcome, Goal, InstanceId, InstanceState, Interruption, Kind, NetworkMode, Probe, RestartOn, RuntimeKind, Span,
-    Specification,
+    CheckAction, CheckSpec, ExitOutcome, Goal, InstanceId, InstanceState, Interruption, Kind, NetworkMode, Probe, RestartOn,
+    RuntimeKind, Span, Specification,
 };
 use tokio::net::TcpListener;
 

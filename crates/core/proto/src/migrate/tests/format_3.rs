@@ -1,3 +1,5 @@
+//! Tests the step from format 3 to 4.
+
 use ring_state::{ApiToken, Command, UserUpdate};
 use ring_types::{Revision, Timestamp, TokenId, VolumeKind};
 use uuid::Uuid;

@@ -1,3 +1,5 @@
+//! Tests the step from format 4 to 5.
+
 use std::sync::Arc;
 
 use ring_state::{Command, Instance, Row, Volume};

@@ -1,3 +1,5 @@
+//! Tests the step from format 5 to 6.
+
 use ring_state::{Command, NodeChange, Phase, TransferCommand, TransferWork};
 use ring_types::{
     DeploymentId, DeploymentStatus, Epoch, NodeId, NodeInfo, NodeStatus, RequestId, Span, Specification, TransferId, VolumeKind,

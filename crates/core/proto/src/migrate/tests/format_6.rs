@@ -1,3 +1,5 @@
+//! Tests the step from format 6 to 7.
+
 use std::sync::Arc;
 
 use prost::Message as _;
