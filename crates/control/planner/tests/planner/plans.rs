@@ -13,13 +13,13 @@ use crate::world::{World, creates, job, needs, worker};
 ///
 /// An action can free capacity, or change the status of a dependency. A counted restart changes the backoff. A new attempt of a
 /// job stops the lost one before it. An update without capacity makes the old version stop an instance. While an instance of an
-/// update starts, the old version reports no lack of capacity.
+/// update starts, the old version reports no lack of capacity. A released instance ends the preparation, which the status shows.
 fn causes_actions(world: &World, action: &Action) -> bool {
     match action {
         Action::CreateInstance { deployment, restart, attempt, .. } => {
             *restart || *attempt > 1 || world.state.deployment(*deployment).is_some_and(|d| d.is_rolling_out())
         }
-        Action::LoseInstance { .. } | Action::ForgetInstance { .. } => true,
+        Action::LoseInstance { .. } | Action::ForgetInstance { .. } | Action::ReleaseInstance { .. } => true,
         Action::ForgetDeployment { .. } | Action::NoteRollout { .. } | Action::EndRollout { .. } => true,
         Action::NotePlacement(note) => world.state.deployment(note.deployment).is_some_and(|d| d.is_rolling_out()),
         Action::SetGoal { goal, .. } => *goal > Goal::Run,
