@@ -205,6 +205,7 @@ pub struct Deployment {
     #[serde(default)]
     pub version: u64,
     /// Whether the deployment has reached its goal, as the leader has decided it.
+    #[serde(default)]
     pub verdict: Verdict,
     /// Name of the release that the deployment belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
