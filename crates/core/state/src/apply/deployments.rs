@@ -209,7 +209,7 @@ impl Tx<'_> {
         self.clear_failed_updates(&request.spec);
         let outcome = if let Some(strategy) = strategy {
             if rollout_parent.is_some() {
-                self.mark_deleting(current, &format!("its rolling update gives way to {}", request.id));
+                self.mark_deleting(current, &format!("its rolling update is replaced by {}", request.id));
             }
             self.create(request, &Predecessor::RollingUpdate(&base, RolloutOptions { deadline, strategy }));
             self.begin_rollout(&base, request.id, strategy);

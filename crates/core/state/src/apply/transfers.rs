@@ -181,6 +181,10 @@ impl Tx<'_> {
             return Err(reason!(TooManyTransfers, namespace, limit = limits::TRANSFERS_PER_NAMESPACE));
         }
         let mut transfer = self.state.draft_transfer(id, (namespace, name), node, work)?;
+        if transfer.kind() != TransferKind::Backup {
+            let users = self.state.transfer_users(&transfer).map(|user| user.deployment.id);
+            super::paused_nodes::check_followers(self.state, users)?;
+        }
         self.ensure_namespace(namespace);
         if let Some(backup) = self.state.backup_in_the_way(work, namespace, name).cloned() {
             self.end_transfer(Transfer { phase: Failed, ..Transfer::clone(&backup) }, "a restore of the volume has ended it");

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
-use ring_state::{ApplyDeployment, Command, Explanation, RefusalReason, Reply};
-use ring_types::{DataFormat, InstanceState, KeyId, NodeInfo, SecretId, Specification};
+use ring_state::{
+    ApplyDeployment, Command, Explanation, IngressCommand, MigrationRequest, NodeUpdate, Rebalance, RefusalReason, Reply,
+};
+use ring_types::{DataFormat, InstanceState, KeyId, NodeInfo, SecretId, Span, Specification};
 use uuid::Uuid;
 
 use super::{cluster, route, web, with_secret};
-use crate::common::{World, deployment_id, job, name, node_id, worker};
+use crate::common::{World, deployment_id, instance_id, job, name, node_id, worker};
 
 const OLDER: DataFormat = DataFormat(DataFormat::CURRENT.0 - 1);
 
@@ -23,7 +25,9 @@ fn blocking_node(world: &mut World, command: Command) -> Option<String> {
     assert_eq!(world.state.deployments().count(), before);
     let Explanation::Reason(reason) = &refusal.explanation else { panic!("{refusal}") };
     match &**reason {
-        RefusalReason::DeployNeedsUpgrade { node, .. } | RefusalReason::SecretNeedsUpgrade { node, .. } => Some(node.clone()),
+        RefusalReason::DeployNeedsUpgrade { node, .. }
+        | RefusalReason::SecretNeedsUpgrade { node, .. }
+        | RefusalReason::SettingNeedsUpgrade { node } => Some(node.clone()),
         _ => panic!("{refusal}"),
     }
 }
@@ -54,6 +58,39 @@ fn routes_change_only_when_each_connected_ingress_node_can_follow() {
 
     set_format(&mut world, 1, DataFormat::CURRENT);
     assert_eq!(blocking_node(&mut world, apply(6, other())), None);
+}
+
+#[test]
+fn the_instances_of_a_route_stay_while_an_ingress_node_is_paused() {
+    let mut world = cluster();
+    let (id, _) = world.apply(1, web("default", "site", vec![route("/")]));
+    world.create(1, id, node_id(2));
+    let epoch = world.state.node(node_id(2)).unwrap().epoch;
+    assert!(world.claim(node_id(2), epoch.0, 1));
+    world.report(node_id(2), 1, InstanceState::Running, None);
+    set_format(&mut world, 1, OLDER);
+
+    let drain = |shutdown| Command::UpdateNode(NodeUpdate { drain: Some(Span(1000)), shutdown, ..NodeUpdate::new(node_id(2)) });
+    let moves = vec![MigrationRequest { instance: instance_id(1), to: node_id(1) }];
+    for command in [
+        drain(false),
+        Command::Rebalance(Rebalance { moves, within: Span(1000) }),
+        Command::StopDeployment { id },
+        Command::DeleteDeployments { ids: vec![id] },
+    ] {
+        assert_eq!(blocking_node(&mut world, command.clone()), name_of(&world, 1), "{command:?}");
+    }
+    assert_eq!(blocking_node(&mut world, drain(true)), None);
+}
+
+#[test]
+fn a_paused_node_keeps_its_ingress_role() {
+    let mut world = cluster();
+    set_format(&mut world, 1, OLDER);
+    let role = |node, enabled| Command::Ingress(IngressCommand::SetRole { node: node_id(node), enabled });
+    assert_eq!(blocking_node(&mut world, role(1, false)), name_of(&world, 1));
+    assert_eq!(blocking_node(&mut world, role(1, true)), None);
+    assert_eq!(blocking_node(&mut world, role(2, true)), None);
 }
 
 #[test]

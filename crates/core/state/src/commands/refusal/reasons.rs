@@ -399,6 +399,8 @@ reasons! {
     1501 SecretNeedsUpgrade { secret, node } Conflict
         "secret '{secret}': ingress node '{node}' has another data format, and would keep the present value for its route; run \
          `ring host upgrade {node}`, and try again";
+    1502 SettingNeedsUpgrade { node } Conflict
+        "node '{node}' has another data format, and would keep the present setting; run `ring host upgrade {node}`, and try again";
 
     // No rule gives these reasons. Migrated replies and audit lines can have them.
     537 CanaryIngressTooOld { deployment, node } Conflict
