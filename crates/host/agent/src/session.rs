@@ -16,6 +16,7 @@ mod removals;
 mod requests;
 mod runs;
 mod streams;
+mod views;
 pub(crate) mod wire;
 
 use std::collections::HashSet;
@@ -135,7 +136,8 @@ impl Sessions {
                 "the cluster has data format {format}, and this agent has {}, so it only keeps its instances: run `ring host upgrade`",
                 DataFormat::CURRENT
             );
-            return (true, paused::run(open, &self.context, &self.instances).await);
+            let Err(end) = paused::run(open, &self.context, &self.instances).await;
+            return (true, end);
         }
         tracing::info!(address, %epoch, instances = self.instances.count(), "connected to a control node");
         self.instances.session_opened(epoch);

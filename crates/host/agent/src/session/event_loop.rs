@@ -7,12 +7,10 @@ use futures::Stream;
 use futures::stream::{PollNext, select_with_strategy};
 use ring_proto::Wire;
 use ring_proto::agent::v1::{
-    AgentMessage, ClaimReply, ClaimRequest, ControlMessage, ExecStart, Heartbeat, IngressPart, NodeInfoUpdate, ReportReply,
-    ReportRequest, agent_message::Message as Ours, control_message::Message as Theirs,
+    AgentMessage, ClaimReply, ClaimRequest, ControlMessage, ExecStart, Heartbeat, NodeInfoUpdate, ReportReply, ReportRequest,
+    agent_message::Message as Ours, control_message::Message as Theirs,
 };
 use ring_runtime::Runtime;
-use ring_types::ingress::{IngressEntry, IngressUpdate};
-use ring_types::network::NetworkUpdate;
 use ring_types::{InstanceId, NodeInfo};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -24,6 +22,7 @@ use super::heartbeats::{Heartbeats, MAX_MISSED_HEARTBEATS};
 use super::leftovers::Leftovers;
 use super::requests::AgentRequests;
 use super::streams::Streams;
+use super::views::Views;
 use super::{OpenSession, SessionEnd, logs, wire};
 use crate::config::ControlConnector;
 use crate::context::Context;
@@ -51,8 +50,7 @@ pub(super) struct SessionLoop {
     sequence: u64,
     claim: InFlight<Vec<InstanceId>>,
     report: InFlight<ReportBatch>,
-    /// The entries of an ingress update whose last part has not arrived.
-    ingress_entries: Vec<IngressEntry>,
+    views: Views,
 }
 
 /// A request type with one message in flight at a time, so that reports stay in order.
@@ -117,7 +115,7 @@ impl SessionLoop {
             sequence: 0,
             claim: InFlight::new(),
             report: InFlight::new(),
-            ingress_entries: Vec::new(),
+            views: Views::default(),
         }
     }
 
@@ -233,8 +231,8 @@ impl SessionLoop {
                 self.leftovers.assigned(&assigned);
                 self.instances.assign(assigned);
             }
-            Some(Theirs::Network(update)) => self.update_network(update)?,
-            Some(Theirs::Ingress(part)) => self.update_ingress(part)?,
+            Some(Theirs::Network(update)) => Views::update_network(&self.context, update)?,
+            Some(Theirs::Ingress(part)) => self.views.update_ingress(&self.context, part)?,
             Some(Theirs::Unused(unused)) => {
                 self.instances.end_delays(unused.instance_ids.iter().flat_map(|id| wire::instance(id)));
             }
@@ -286,27 +284,6 @@ impl SessionLoop {
             self.execs.start(self.runtime_of(&start.instance_id), start)
         };
         self.answer(answer)
-    }
-
-    fn update_network(&self, update: ring_proto::state::v1::NetworkUpdate) -> Result<(), SessionEnd> {
-        let unreadable = |reason| SessionEnd::Disconnected(format!("unreadable network view: {reason}"));
-        if let Some(network) = &self.context.network {
-            network.update(NetworkUpdate::from_wire(update).map_err(unreadable)?);
-        }
-        Ok(())
-    }
-
-    /// Joins the parts of an update, so that the ingress never serves a partial view.
-    fn update_ingress(&mut self, part: IngressPart) -> Result<(), SessionEnd> {
-        let unreadable = |reason: String| SessionEnd::Disconnected(format!("unreadable ingress view: {reason}"));
-        let update = part.update.ok_or_else(|| unreadable("the update is missing".into()))?;
-        let mut update = IngressUpdate::from_wire(update).map_err(|error| unreadable(error.to_string()))?;
-        self.ingress_entries.append(&mut update.entries);
-        if !part.more {
-            update.entries = std::mem::take(&mut self.ingress_entries);
-            self.context.ingress.update(update);
-        }
-        Ok(())
     }
 
     fn claim_answered(&mut self, reply: ClaimReply) {

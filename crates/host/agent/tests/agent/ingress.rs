@@ -8,8 +8,8 @@ use ring_proto::Wire as _;
 use ring_proto::agent::v1::control_message::Message;
 use ring_proto::agent::v1::{Goodbye, IngressPart, answer, question};
 use ring_runtime::Ingress;
-use ring_types::InstanceId;
 use ring_types::ingress::{IngressEntry, IngressKey, IngressOptions, IngressStatus, IngressUpdate, ServedCertificate};
+use ring_types::{DataFormat, InstanceId};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use uuid::Uuid;
 
@@ -71,6 +71,22 @@ async fn parts_form_one_update_and_empty_certificates_reach_the_ingress() {
     host.plane.wait("the second session", |state| state.sessions > 1).await;
     send(&host, &view(&[("a", ""), ("b", "")]), false);
     assert_eq!(next(&mut updates).await, view(&[("a", ""), ("b", "")]));
+}
+
+#[tokio::test]
+async fn a_paused_agent_follows_the_views_of_an_older_format_only() {
+    let (host, mut updates) = connected().await;
+    let (newer, older) = (DataFormat(DataFormat::CURRENT.0 + 1), DataFormat(DataFormat::CURRENT.0 - 1));
+    for (sessions, format, certificate) in [(2, newer, "newer"), (3, older, "older")] {
+        host.plane.state().format = format;
+        host.plane.cut();
+        host.plane.wait("the next session", |state| state.sessions == sessions).await;
+        send(&host, &view(&[(certificate, "1")]), false);
+        // The agent has read the view when it has sent further heartbeats.
+        let heartbeats = host.plane.state().heartbeats;
+        host.plane.wait("more heartbeats", |state| state.heartbeats > heartbeats + 2).await;
+    }
+    assert_eq!(next(&mut updates).await, view(&[("older", "1")]));
 }
 
 #[tokio::test]
