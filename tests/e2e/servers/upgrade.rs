@@ -19,6 +19,7 @@ use super::{
 /// Stands for a defect that shows only in the service.
 const BROKEN_PROGRAMS_FAIL: &str = "[Service]\nExecStartPre=/bin/sh -c '! tail -c 6 `command -v ring` | grep -q broken'";
 const CONTROL: (&str, &str) = ("control", "ring-server");
+const MAIN_PID: &str = "systemctl show --value -p MainPID ring-server";
 const RUNNING_PROGRAM: &str = "cksum </proc/$(systemctl show --value -p MainPID ring-server)/exe";
 
 #[test]
@@ -95,6 +96,16 @@ fn a_broken_program_leaves_the_cluster_as_it_was(operator: &Operator, controls: 
         wait_ready(&controls[0], server);
     }
     assert_ne!(ask(operator, "cluster status")["level"], DataFormat::CURRENT.0);
+
+    // A control node that is down is tried first, so the others keep their quorum.
+    server.ok("systemctl stop ring-server").unwrap();
+    let others = || controls.iter().filter(|other| other.name() != second).map(|other| other.ok(MAIN_PID).unwrap());
+    let pids: Vec<_> = others().collect();
+    fails(operator, "host upgrade --from broken --yes", "the service is stopped as before");
+    assert_eq!(others().collect::<Vec<_>>(), pids);
+    server.ok("systemctl start ring-server").unwrap();
+    assert_eq!(on_each(controls, RUNNING_PROGRAM), programs);
+    wait_ready(&controls[0], server);
 }
 
 #[test]

@@ -46,6 +46,7 @@ fn install(mut args: HostInstall) -> Result<()> {
     let installation = installation.with_replaced(replaced);
     let was_running = before.as_ref().is_some_and(|record| Service::of(record).pid().is_some());
     let has_changed = installation.install()?;
+    let is_update = before.is_some() && enrolment.is_none() && has_changed;
     if let Some(enrolment) = enrolment {
         enrol(&settings, enrolment, is_quiet)?;
     }
@@ -68,6 +69,11 @@ fn install(mut args: HostInstall) -> Result<()> {
         Err(error) if was_running && has_changed => {
             undo(Some(&record)).with_context(|| format!("{error:#}\nthe return to the previous program has failed too"))?;
             bail!("{error:#}\nThe previous program runs again.")
+        }
+        Err(error) if is_update && installation.can_undo() => {
+            let returned = service.stop().and_then(|()| installation.undo());
+            returned.with_context(|| format!("{error:#}\nthe return to the previous program has failed too"))?;
+            bail!("{error:#}\nThe previous files are back, and the service is stopped as before.")
         }
         started => started?,
     }

@@ -35,6 +35,10 @@ impl Service {
         self.property("MainPID").parse().ok().filter(|_| self.property("ActiveState") == "active")
     }
 
+    pub(super) fn stop(&self) -> Result<()> {
+        self.systemctl(&["stop"]).map(drop)
+    }
+
     pub(super) fn disable(&self) -> Result<()> {
         self.systemctl(&["disable", "--now"]).map(drop)
     }

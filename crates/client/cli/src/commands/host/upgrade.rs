@@ -57,8 +57,9 @@ pub(super) async fn run(context: &Context, args: &Upgrade, runs_nodes: bool) -> 
         return Err(CliError::failed(problem, "a new format needs all hosts, so run `ring host upgrade` without names"));
     }
     let is_skipped = |one: &&Roles| one.is_down() && one.member.is_none() && args.hosts.is_empty();
-    let (down, selected): (Vec<_>, Vec<_>) = selected.into_iter().partition(is_skipped);
+    let (down, mut selected): (Vec<_>, Vec<_>) = selected.into_iter().partition(is_skipped);
     let connected = fleet.open(&run, &records, &selected).await?;
+    selected.sort_by_key(|roles| !comes_first(roles, &connected));
     let programs = Programs::load(&args.source, runs_nodes, connected.0.values()).await?;
     let staged = for_each(&selected, async |roles| stage(&fleet, &programs, roles, connected.get(roles)?).await).await;
     let staged = all_or_none(staged, UNCHANGED)?;
@@ -81,11 +82,7 @@ pub(super) async fn run(context: &Context, args: &Upgrade, runs_nodes: bool) -> 
         plan.keep(&roles.name, "is skipped, because it is down");
     }
     if changes_format {
-        let formats = format!("from format {} to {}", fleet.status.level, DataFormat::CURRENT);
-        plan.change(
-            "cluster",
-            format!("migrate the data {formats}, with a pause of a few seconds; only the snapshot leads back"),
-        );
+        plan.change("cluster", new_format::migration(fleet.status.level));
     }
     let steps = async {
         if !restarted.is_empty() {
@@ -113,6 +110,12 @@ pub(super) async fn run(context: &Context, args: &Upgrade, runs_nodes: bool) -> 
         Ok(reply.warn(skipped).exit(u8::from(!down.is_empty())))
     };
     Box::pin(plan.run(&args.plan, steps)).await
+}
+
+/// True for a control node that is down. Otherwise, the restart of another one would end the quorum before a new format has one.
+fn comes_first(roles: &Roles, connected: &Connected) -> bool {
+    let is_stopped = connected.get(roles).is_ok_and(|host| host.facts.pid.is_none());
+    roles.member.is_some() && (roles.is_down() || is_stopped)
 }
 
 /// None if the host already runs the program.
