@@ -72,7 +72,7 @@ async fn exec_in_deployment(
         return Err(ApiError::new(ErrorCode::ObjectState, format!("deployment '{id}' is being deleted")));
     }
     let (instance, others) = choose(&view.state, deployment, query.container.as_deref())?;
-    let target = Target { deployment, instance: &instance, others, node: node_name(&view.state, instance.node) };
+    let target = Target { deployment, instance: &instance, others, node: serving_node(&view.state, &instance)? };
     open(&app, (&caller, &request), target, (&query, false), upgrade).await
 }
 
@@ -109,8 +109,20 @@ async fn attach_to_job(
     let unprepared =
         || ApiError::new(ErrorCode::InstanceNotRunning, format!("job '{name}' has no instance that waits for a client"));
     let instance = view.state.instances_of(id).find(waits).ok_or_else(unprepared)?;
-    let target = Target { deployment: job, instance, others: 0, node: node_name(&view.state, instance.node) };
+    let target = Target { deployment: job, instance, others: 0, node: serving_node(&view.state, instance)? };
     open(&app, (&caller, &request), target, (&query, true), upgrade).await
+}
+
+/// The name of the node of an instance. Fails for a node with another data format, which could misread the request.
+pub(super) fn serving_node(state: &State, instance: &Instance) -> Result<String> {
+    let name = node_name(state, instance.node);
+    if state.node(instance.node).is_some_and(|node| node.has_other_format()) {
+        return Err(ApiError::new(
+            ErrorCode::ExecRefused,
+            format!("node '{name}' has another data format; run `ring host upgrade`"),
+        ));
+    }
+    Ok(name)
 }
 
 struct Target<'a> {

@@ -51,7 +51,7 @@ async fn forward_port(
     let (ForwardQuery { port, container, .. }, state) = (ForwardQuery::parse(&query)?, &view.state);
     let (version, instance) = choose(state, &*find(state, &caller, id)?, container.as_deref())?;
     check_level(&app, state, &version.spec)?;
-    let node = node_name(state, &instance)?;
+    let node = exec::serving_node(state, &instance)?;
     let upgrade = match upgrade {
         Ok(upgrade) => upgrade.protocols([PROTOCOL]).max_message_size(LONGEST).max_frame_size(LONGEST),
         Err(rejection) => return Ok(exec::not_a_websocket(&rejection)),
@@ -109,14 +109,4 @@ fn check_level(app: &App, state: &State, spec: &Specification) -> Result<()> {
         spec.name
     );
     Err(ApiError::new(ErrorCode::ExecRefused, detail))
-}
-
-/// Fails for a node with another data format, which could misread the request.
-fn node_name(state: &State, instance: &Instance) -> Result<String> {
-    let node = state.node(instance.node);
-    let name = node.map_or_else(|| instance.node.to_string(), |node| node.name.to_string());
-    if node.is_none_or(|node| !node.has_other_format()) {
-        return Ok(name);
-    }
-    Err(ApiError::new(ErrorCode::ExecRefused, format!("node '{name}' has another data format; run `ring host upgrade`")))
 }

@@ -129,6 +129,8 @@ struct LogOrigin {
     node: String,
     /// Whether the node has the runtime of the instance. Without it, the agent finds no output, although it may exist.
     has_runtime: bool,
+    /// The agent has another data format, and gets no requests.
+    is_paused: bool,
 }
 
 /// Whether the node should have output of an instance: its process has started, and ring does not remove it.
@@ -144,8 +146,9 @@ impl LogOrigin {
         let has_runtime = node.zip(deployment).is_none_or(|(node, deployment)| {
             node.info.runtimes.iter().any(|report| report.kind == deployment.spec.runtime && report.problem.is_none())
         });
+        let is_paused = node.is_some_and(|node| node.has_other_format());
         let node = node.map_or_else(|| instance.node.to_string(), |node| node.name.to_string());
-        Self { instance: instance.id, node, has_runtime }
+        Self { instance: instance.id, node, has_runtime, is_paused }
     }
 
     /// Describes that the output of the instance is unavailable.
@@ -154,6 +157,7 @@ impl LogOrigin {
         let reason = match error {
             LogError::NotFound if deleted => "the output was deleted on the node, for example by docker system prune".to_owned(),
             LogError::NotFound => "the runtime of the instance is not available on the node".to_owned(),
+            LogError::NotConnected if self.is_paused => "the node has another data format; run `ring host upgrade`".to_owned(),
             LogError::NotConnected | LogError::Interrupted(_) => error.to_string(),
         };
         model::LogGap { instance: self.instance, node: self.node.clone(), reason, deleted }
@@ -184,7 +188,12 @@ mod tests {
 
     #[test]
     fn lines_have_text_and_exact_bytes_for_binary_output() {
-        let origin = LogOrigin { instance: InstanceId(uuid::Uuid::from_u128(1)), node: "a1".to_owned(), has_runtime: true };
+        let origin = LogOrigin {
+            instance: InstanceId(uuid::Uuid::from_u128(1)),
+            node: "a1".to_owned(),
+            has_runtime: true,
+            is_paused: false,
+        };
         let line = |bytes: &[u8]| origin.line(LogLine { line: bytes.to_vec(), ..LogLine::default() });
         assert_eq!((line(b"ok").line.as_str(), line(b"ok").bytes), ("ok", None));
         let strange = line(&[b'a', 0xff, 0xe4]);

@@ -180,7 +180,7 @@ impl NodeSearch {
                 self.fail("the node has sent an invalid instance id".to_owned());
                 return;
             };
-            let origin = LogOrigin { instance, node: self.name.clone(), has_runtime: true };
+            let origin = LogOrigin { instance, node: self.name.clone(), has_runtime: true, is_paused: false };
             self.lines.extend(output.lines.into_iter().map(|line| (origin.line(line), output.deployment.clone())));
         }
     }
