@@ -104,8 +104,8 @@ problems! {
     UpdateStuck = "update_stuck", false, None, State;
     /// Nothing shows that the last dump is complete.
     BackupUnverified = "backup_unverified", false, Some(0), State;
-    /// The program of a node has another format than the cluster, so the node is paused.
-    NodeFormat = "node_format", false, Some(15), State;
+    /// The program of a node has another format than the cluster, so ring can neither see nor restart its instances.
+    NodeFormat = "node_format", true, Some(2), State;
 }
 
 /// The data that shows a problem. Each control node has the state, and only the leader measures the others.
