@@ -231,7 +231,7 @@ pub struct AppliedRelease {
     pub number: u64,
     /// False if nothing differs from the newest release, so the history does not grow.
     pub created: bool,
-    /// The deployments of earlier releases that still exist and that the manifest lacks, as `removed` or `kept`.
+    /// The deployments of previous releases that still exist and that the manifest lacks, as `removed` or `kept`.
     #[serde(default)]
     pub left: Vec<ReleaseChange>,
 }
