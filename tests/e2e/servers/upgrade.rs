@@ -99,6 +99,9 @@ fn a_broken_program_leaves_the_cluster_as_it_was(operator: &Operator, controls: 
 
     // A control node that is down is tried first, so the others keep their quorum.
     server.ok("systemctl stop ring-server").unwrap();
+    let is_down = |node: serde_json::Value| (node["status"] != "ready").then_some(());
+    let witness = controls.iter().find(|other| other.name() != second).unwrap();
+    eventually(SOON, "a silent node", || ring(witness, &format!("node inspect {second}")).map(is_down)).unwrap();
     let others = || controls.iter().filter(|other| other.name() != second).map(|other| other.ok(MAIN_PID).unwrap());
     let pids: Vec<_> = others().collect();
     fails(operator, "host upgrade --from broken --yes", "the service is stopped as before");
