@@ -87,7 +87,7 @@ fn change(base: &World, id: DeploymentId) -> Parts {
     let begin = Instant::now();
     let plan = world.plan(&found);
     parts.planned = begin.elapsed();
-    assert!(matches!(plan.actions[..], [Action::CreateInstance { .. }]), "{:?}", plan.actions);
+    assert!(matches!(plan.actions[..], [Action::CreateInstance { .. }, Action::SetStatus { .. }]), "{:?}", plan.actions);
     let entry = world.entry(Command::Plan { actions: plan.actions });
     let _view = world.state.clone();
     let begin = Instant::now();
