@@ -131,13 +131,9 @@ fn must_follow(before: &State, node: &Node, version: &Deployment) -> bool {
     if spec.kind != Kind::Worker {
         return false;
     }
-    let earlier: Vec<_> = before.deployments_named(&spec.namespace, &spec.name).map(|old| &*old.spec).collect();
-    let has_routes = earlier.iter().copied().chain([spec]).any(|one| routes_of(one).next().is_some());
-    if node.ingress && has_routes {
-        return true;
-    }
-    // Each instance of the namespace can be an old version that would not stop, or a client that knows the old addresses.
-    let live = before.instances_on(node.id).filter(|instance| instance.state.is_live());
-    let mut deployments = live.filter_map(|instance| before.deployment(instance.deployment));
-    !earlier.is_empty() && deployments.any(|one| one.spec.namespace == spec.namespace)
+    let earlier = before.deployments_named(&spec.namespace, &spec.name).map(|old| &*old.spec);
+    let has_routes = earlier.chain([spec]).any(|one| routes_of(one).next().is_some());
+    // Each instance there can be an old version that would not stop, or need the names and the filter of any namespace.
+    let has_instances = before.instances_on(node.id).any(|instance| instance.state.is_live());
+    (node.ingress && has_routes) || has_instances
 }

@@ -103,7 +103,7 @@ fn a_node_that_is_down_blocks_nothing() {
 }
 
 #[test]
-fn a_worker_is_not_updated_beside_a_paused_instance_of_its_namespace() {
+fn no_worker_changes_while_a_paused_node_has_an_instance() {
     let mut world = cluster();
     let (client, _) = world.apply(1, web("shop", "client", Vec::new()));
     world.apply(2, web("shop", "db", Vec::new()));
@@ -118,7 +118,9 @@ fn a_worker_is_not_updated_beside_a_paused_instance_of_its_namespace() {
     let paused = name_of(&world, 2);
     assert_eq!(blocking_node(&mut world, apply(4, changed("shop", "client"))), paused);
     assert_eq!(blocking_node(&mut world, apply(4, changed("shop", "db"))), paused);
-    assert_eq!(blocking_node(&mut world, apply(4, changed("blog", "db"))), None);
+    assert_eq!(blocking_node(&mut world, apply(4, changed("blog", "db"))), paused);
+    assert_eq!(blocking_node(&mut world, apply(4, changed("shop", "new"))), paused);
+    assert_eq!(blocking_node(&mut world, apply(4, job("migration"))), None);
 }
 
 #[test]

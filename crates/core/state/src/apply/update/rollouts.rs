@@ -130,8 +130,8 @@ impl Tx<'_> {
         parent: &Arc<Deployment>,
         replicas: Option<u32>,
     ) -> DeploymentOutcome {
-        self.mark_deleting(child, &format!("its rolling update is called off; {} stays", parent.id));
-        let message = format!("the update to {} is called off", child.id);
+        self.mark_deleting(child, &format!("its rolling update is cancelled; {} stays", parent.id));
+        let message = format!("the update to {} is cancelled", child.id);
         self.event(parent.id, EventLevel::Warning, EventKind::RolloutFailed, EventSubject::NONE, message);
         if let Some(replicas) = replicas {
             self.scale(parent, replicas);
