@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ring_api::client::{Client, ClientError};
 use ring_api::errors::ErrorCode;
-use ring_api::model::{ClusterStatus, Member, MemberRole, Node};
+use ring_api::model::{ClusterStatus, Member, MemberRole, Node, NodeProblem};
 use ring_types::NodeStatus;
 
 use super::facts::Facts;
@@ -51,20 +51,26 @@ pub(super) struct Fleet {
     pub(super) status: ClusterStatus,
     /// In the order of restarts: followers, the leader, agents. So the cluster needs only one election.
     pub(super) all: Vec<Roles>,
+    /// The names of the connected nodes with another data format.
+    paused: Vec<String>,
 }
 
 impl Fleet {
     pub(super) async fn read(client: &Client) -> Result<Self, ClientError> {
         let (status, members, nodes) = tokio::try_join!(client.cluster(), client.members(), client.nodes_with_details())?;
         let mut members: BTreeMap<_, _> = members.into_iter().map(|one| (one.name.clone(), one)).collect();
-        let mut all = Vec::new();
+        let (mut all, mut paused) = (Vec::new(), Vec::new());
         for details in nodes {
+            let has_other_format = details.problems.iter().any(|problem| problem.kind == NodeProblem::OTHER_FORMAT);
+            if has_other_format && details.node.status == NodeStatus::Ready {
+                paused.push(details.node.name.clone());
+            }
             let member = members.remove(details.control_node.as_ref().unwrap_or(&details.node.name));
             all.push(Roles { name: details.node.name.clone(), node: Some(details.node), member });
         }
         all.extend(members.into_iter().map(|(name, member)| Roles { name, node: None, member: Some(member) }));
         all.sort_by_key(|one| (one.member.as_ref().map_or(2, |member| u8::from(member.leader)), one.name.clone()));
-        Ok(Self { status, all })
+        Ok(Self { status, all, paused })
     }
 
     pub(super) fn members(&self) -> impl Iterator<Item = &Member> {
@@ -122,6 +128,14 @@ impl Fleet {
             _ => None,
         });
         weak.or_else(|| (!self.status.quorum).then(|| "the cluster has no quorum".to_owned()))
+    }
+
+    /// Fails if a node could not follow the workers that leave a host. The state refuses a drain then, but not a shutdown.
+    pub(super) fn check_formats(&self) -> Result<(), CliError> {
+        let Some(name) = self.paused.first() else { return Ok(()) };
+        let problem =
+            format!("node '{name}' has another data format, and would keep the present routes and names; no host was changed");
+        Err(CliError::failed(problem, format!("run `ring host upgrade {name}`, and then the same command again")))
     }
 
     /// One control node needs only the confirmation of the plan, because nothing else is possible.

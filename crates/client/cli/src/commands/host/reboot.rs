@@ -65,6 +65,7 @@ pub(crate) struct Reboot {
 pub(super) async fn run(context: &Context, args: &Reboot) -> Result<Reply, CliError> {
     let (client, records) = (context.client()?, Records::of(context, &context.target()?.context));
     let (run, fleet) = (Run::new(Access::new(&args.ssh)?, "reboot"), sound_fleet(&client).await?);
+    fleet.check_formats()?;
     let selected = fleet.select(&records, &args.hosts)?;
     let mut connected = fleet.open(&run, &records, &selected).await?;
     let mut plan = Plan::default();

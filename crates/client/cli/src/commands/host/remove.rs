@@ -237,6 +237,9 @@ async fn check_node(
     node: &Node,
     args: &Remove,
 ) -> Result<Vec<String>, CliError> {
+    if node.status == NodeStatus::Ready {
+        fleet.check_formats()?;
+    }
     let (name, data) = (&node.name, client.node_details(node.id).await?.data);
     let (moving, staying): (Vec<_>, Vec<_>) = data.iter().partition(|one| can_move(one, node));
     let (workers, has_place) = (deployments(client, Kind::Worker, None).await?, |worker| {

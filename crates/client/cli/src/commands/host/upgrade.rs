@@ -82,7 +82,7 @@ pub(super) async fn run(context: &Context, args: &Upgrade, runs_nodes: bool) -> 
         plan.keep(&roles.name, "is skipped, because it is down");
     }
     if changes_format {
-        plan.change("cluster", new_format::migration(fleet.status.level));
+        plan.change("cluster", migration_line(&fleet));
     }
     let steps = async {
         if !restarted.is_empty() {
@@ -110,6 +110,11 @@ pub(super) async fn run(context: &Context, args: &Upgrade, runs_nodes: bool) -> 
         Ok(reply.warn(skipped).exit(u8::from(!down.is_empty())))
     };
     Box::pin(plan.run(&args.plan, steps)).await
+}
+
+fn migration_line(fleet: &Fleet) -> String {
+    let (from, to) = (fleet.status.level, DataFormat::CURRENT);
+    format!("migrate the data from format {from} to {to}, with a pause of a few seconds; only the snapshot leads back")
 }
 
 /// True for a control node that is down. Otherwise, the restart of another one would end the quorum before a new format has one.

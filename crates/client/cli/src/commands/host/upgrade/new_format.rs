@@ -3,7 +3,6 @@
 //! A restarted control node waits, and the others keep serving until the next restart completes a majority. Up to then, each host
 //! can return to its previous program.
 
-use std::fmt::Display;
 use std::time::Duration;
 
 use ring_api::model::MemberRole;
@@ -19,12 +18,6 @@ use crate::error::CliError;
 use crate::output::print_note;
 
 const CONTINUE: &str = "it keeps its instances; remove the cause, and run the same command again";
-
-/// The line of the plan.
-pub(super) fn migration(from: impl Display) -> String {
-    let to = DataFormat::CURRENT;
-    format!("migrate the data from format {from} to {to}, with a pause of a few seconds; only the snapshot leads back")
-}
 
 impl Step<'_> {
     /// `due` has the hosts with the previous program, the control nodes first.
