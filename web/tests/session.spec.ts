@@ -60,7 +60,8 @@ test("HTML in a label, a log line and a name appears as text", async ({ page }) 
   // The server rejects such a name, so only a simulated stream can contain it.
   await expect(apply(cluster, { html: { name: HTML } })).rejects.toThrow(": 422");
   const [web] = await cluster.api<Api["Deployment"][]>("GET", "/deployments?name=web");
-  const update = { complete: true, removed: [], deployments: [{ ...web, name: HTML }] };
+  const verdicts = { [web?.id ?? ""]: web?.verdict };
+  const update = { complete: true, removed: [], deployments: [{ ...web, name: HTML }], verdicts };
   await page.route("**/overview", (route) => route.fulfill({ body: `event: update\ndata: ${JSON.stringify(update)}\n\n` }));
   await go(page, "deployments");
   await page.reload();
