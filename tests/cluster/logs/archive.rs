@@ -67,7 +67,8 @@ fn each_line_outlives_updates_and_crashes_but_not_its_namespace() {
     assert_eq!((same_name.code, same_name.stdout.as_str()), (Some(4), ""), "{}", same_name.stderr);
 
     let invalid = ring.run(["logs", "-n", "test", "--grep", "("]).unwrap();
-    assert!(invalid.code == Some(1) && invalid.stderr.starts_with("error: --grep: the pattern"), "{}", invalid.stderr);
+    assert!(invalid.code == Some(1) && invalid.stderr.contains("'grep': the pattern"), "{}", invalid.stderr);
+    assert!(invalid.stderr.contains("that is plain text"), "{}", invalid.stderr);
 
     // Line 1 is on the first node, line 21 on the second one, and line 41 on the third one.
     let away = &cluster.agents()[1..];

@@ -154,6 +154,7 @@ fn one_command_upgrades_a_cluster_of_the_previous_release_under_requests_and_wri
     let status = || operator.run("status").map(|outcome| outcome.stdout + &outcome.stderr);
     eventually(SOON, "the problem of s4", || Ok(status()?.contains("ring host upgrade").then_some(()))).unwrap();
     fails(&operator, "host reboot s1 --yes", "ring host upgrade s4");
+    fails(&operator, "host remove s1 --yes", "ring host upgrade s4");
     succeeds(&operator, "host upgrade s4 --yes");
     wait_ready(&all[0], agent);
     all[2].ok("docker kill --signal USR1 $(docker ps --no-trunc | grep ': migrate' | cut -c 1-12)").unwrap();

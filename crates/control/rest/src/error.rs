@@ -117,6 +117,12 @@ impl ApiError {
         self
     }
 
+    /// The query parameter `grep` is no valid regular expression.
+    pub(super) fn invalid_pattern(reason: String) -> Self {
+        Self::from(QueryError { key: "grep".to_owned(), reason })
+            .hint("write \\ before each of ( ) [ ] { } . * + ? that is plain text")
+    }
+
     /// Adds the next step of the refusals for which that of their error code is too general.
     fn with_next_step(self, reason: &RefusalReason) -> Self {
         match reason {
@@ -128,6 +134,9 @@ impl ApiError {
             RefusalReason::RouteTaken { .. } => {
                 self.hint("to move the route, change both workers in one manifest; to rename a worker of a release, add --prune")
             }
+            RefusalReason::DeployNeedsUpgrade { .. }
+            | RefusalReason::SecretNeedsUpgrade { .. }
+            | RefusalReason::SettingNeedsUpgrade { .. } => self.hint("`ring status` names all nodes that need the upgrade"),
             _ => self,
         }
     }

@@ -117,10 +117,8 @@ async fn attach_to_job(
 pub(super) fn serving_node(state: &State, instance: &Instance) -> Result<String> {
     let name = node_name(state, instance.node);
     if state.node(instance.node).is_some_and(|node| node.has_other_format()) {
-        return Err(ApiError::new(
-            ErrorCode::ExecRefused,
-            format!("node '{name}' has another data format; run `ring host upgrade`"),
-        ));
+        let error = ApiError::new(ErrorCode::ExecRefused, format!("node '{name}' has another data format"));
+        return Err(error.hint(&format!("run: ring host upgrade {name}")));
     }
     Ok(name)
 }

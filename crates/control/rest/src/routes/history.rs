@@ -8,7 +8,7 @@ use futures::{StreamExt as _, stream};
 use ring_api::errors::ErrorCode;
 use ring_api::model::{self, FoundRequests, LoggedRequest, MissingNode, UsageHistory};
 use ring_api::problem::Problem;
-use ring_api::query::{HistoryQuery, QueryError, StatusRange};
+use ring_api::query::{HistoryQuery, StatusRange};
 use ring_dispatcher::AgentRequestError;
 use ring_proto::agent::v1::{RequestSearch, UsagePoint, UsageQuery};
 use ring_state::{Node, State, Subject};
@@ -182,7 +182,7 @@ async fn search_requests(
 ) -> Result<Json<FoundRequests>> {
     let query = HistoryQuery::parse(&query)?;
     if let Some(pattern) = &query.grep {
-        ring_dispatcher::check_pattern(pattern).map_err(|reason| QueryError { key: "grep".to_owned(), reason })?;
+        ring_dispatcher::check_pattern(pattern).map_err(ApiError::invalid_pattern)?;
     }
     caller.require_namespace(&name)?;
     let namespace = state.namespace(&name).ok_or_else(|| ApiError::not_found(ErrorCode::NamespaceNotFound, &name))?;

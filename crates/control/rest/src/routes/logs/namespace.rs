@@ -8,7 +8,7 @@ use axum::response::Response;
 use futures::{StreamExt as _, stream};
 use ring_api::errors::ErrorCode;
 use ring_api::model;
-use ring_api::query::{LogSearchQuery, QueryError};
+use ring_api::query::LogSearchQuery;
 use ring_dispatcher::{check_pattern, namespace_key};
 use ring_proto::agent::v1::{LogSearch, LogSelection};
 use ring_state::{AuditObject, Deployment, Instance, State};
@@ -60,7 +60,7 @@ async fn search_namespace_logs(
     let query = LogSearchQuery::parse(&query)?;
     let selection = select(&view.state, &caller, &name, &query)?;
     if let Some(pattern) = &query.grep {
-        check_pattern(pattern).map_err(|reason| QueryError { key: "grep".to_owned(), reason })?;
+        check_pattern(pattern).map_err(ApiError::invalid_pattern)?;
     }
     if sse::last_id(&headers).is_some() {
         return Err(ApiError::new(ErrorCode::ObjectState, "the search was interrupted, so its result is incomplete")

@@ -60,7 +60,8 @@ async fn export_volume(
         return Err(RefusalReason::TransferNodeLost { node: node_name(&state, node) }.into());
     }
     if state.node(node).is_some_and(|node| node.has_other_format()) {
-        return Err(unsuitable(format!("{}: its node has another data format; run `ring host upgrade`", subject(volume))));
+        let error = unsuitable(format!("{}: its node has another data format", subject(volume)));
+        return Err(error.hint(&format!("run: ring host upgrade {}", node_name(&state, node))));
     }
     let object =
         AuditObject { kind: "volume".to_owned(), name: volume.name.to_string(), id: id.to_string(), outcome: String::new() };

@@ -167,15 +167,6 @@ impl Targets {
 
     fn explain(&mut self, error: ClientError) -> CliError {
         let is = |code| matches!(&error, ClientError::Problem(problem) if problem.is(code));
-        if let ClientError::Problem(problem) = &error
-            && let Some(reason) = problem.detail.strip_prefix("query parameter 'grep': ")
-        {
-            return failure(
-                &format!("--grep: {reason}"),
-                Vec::new(),
-                "write \\ before each of ( ) [ ] { } . * + ? that is plain text",
-            );
-        }
         // The namespace of a missing deployment can be a guess.
         let missing = if is(ErrorCode::NamespaceNotFound) { self.missing.pop() } else { None };
         missing.unwrap_or_else(|| error.into())
