@@ -70,6 +70,9 @@ fn visible_data(data: &NodeData, caller: &Caller) -> Option<model::NodeData> {
     let mut shown = model::NodeData::default();
     (shown.description, shown.namespace, shown.slot) = (data.to_string(), namespace.to_string(), slot);
     shown.deployments = deployments.iter().map(ToString::to_string).collect();
+    if let NodeData::Volume { name, .. } = data {
+        shown.volume = Some(name.to_string());
+    }
     caller.may_access_namespace(namespace).then_some(shown)
 }
 

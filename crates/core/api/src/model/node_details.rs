@@ -76,4 +76,7 @@ pub struct NodeData {
     /// The slot. Absent for a named volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slot: Option<u32>,
+    /// The name of the volume. Absent for a slot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume: Option<String>,
 }

@@ -210,7 +210,7 @@ fn check_quorum(plan: &mut Plan, fleet: &Fleet, roles: &Roles) -> Result<(), Cli
 }
 
 fn can_move(data: &NodeData, node: &Node) -> bool {
-    let is_replaced = data.deployments.is_empty() && data.description.contains(REPLACED_VOLUME_MARK);
+    let is_replaced = data.deployments.is_empty() && data.volume.as_ref().is_some_and(|name| name.contains(REPLACED_VOLUME_MARK));
     data.slot.is_none() && !is_replaced && node.status == NodeStatus::Ready
 }
 
