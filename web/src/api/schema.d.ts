@@ -400,7 +400,7 @@ export interface components {
             placement_blocked?: boolean;
             ports?: components["schemas"]["Port"][];
             previous?: components["schemas"]["PreviousVersion"] | null;
-            ready_replicas?: number | null;
+            ready_replicas?: number;
             reason?: components["schemas"]["Reason"] | null;
             release?: string | null;
             replicas: number;
@@ -1235,6 +1235,7 @@ export interface components {
             description: string;
             namespace: string;
             slot?: number | null;
+            volume?: string | null;
         };
         NodeDetails: components["schemas"]["Node"] & {
             control_node?: string | null;

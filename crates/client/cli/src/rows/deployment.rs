@@ -162,7 +162,7 @@ pub(super) fn replicas(deployment: &Deployment) -> String {
     match exit.map(|exit| exit.code) {
         Some(Some(code)) => format!("exit {code}"),
         Some(None) => "exit ?".to_owned(),
-        None => format!("{}/{}", deployment.ready_replicas.unwrap_or(deployment.replicas), deployment.desired_replicas),
+        None => format!("{}/{}", deployment.ready_replicas, deployment.desired_replicas),
     }
 }
 
@@ -264,10 +264,10 @@ mod tests {
 
     #[test]
     fn the_replica_count_shows_ready_instances() {
-        let unready = Deployment { replicas: 1, ready_replicas: Some(0), desired_replicas: 1, ..worker() };
+        let unready = Deployment { replicas: 1, ready_replicas: 0, desired_replicas: 1, ..worker() };
         assert_eq!(shown(&unready), ("0/1".into(), "running".into()));
         assert_eq!(shown(&worker()).0, "2/3", "a server that does not report readiness");
-        let zero = Deployment { replicas: 0, ready_replicas: Some(0), desired_replicas: 0, ..worker() };
+        let zero = Deployment { replicas: 0, ready_replicas: 0, desired_replicas: 0, ..worker() };
         assert_eq!(shown(&zero), ("0/0".into(), "scaled to zero".into()));
         let stopped = Deployment {
             status: DeploymentStatus::Pending,
@@ -291,7 +291,7 @@ mod tests {
         let mut lost = job();
         lost.exit_status.as_mut().unwrap().code = None;
         assert_eq!(replicas(&lost), "exit ?");
-        let again = Deployment { status: DeploymentStatus::Running, replicas: 1, ready_replicas: Some(1), ..job() };
+        let again = Deployment { status: DeploymentStatus::Running, replicas: 1, ready_replicas: 1, ..job() };
         assert_eq!(replicas(&again), "1/1", "another attempt runs");
     }
 

@@ -13,7 +13,7 @@ pub(crate) fn with(mut object: Value, fields: Value) -> Value {
 /// Adds the verdict that the leader gives a deployment in this state, unless it has one. Each ready replica counts as proven.
 pub(crate) fn judged(deployment: Value) -> Value {
     let one: Deployment = serde_json::from_value(deployment.clone()).unwrap();
-    let ready = one.ready_replicas.unwrap_or(one.replicas);
+    let ready = if deployment["ready_replicas"].is_null() { one.replicas } else { one.ready_replicas };
     let proven = if one.kind == Kind::Worker { ready.min(one.desired_replicas) } else { 0 };
     let (phase, cause) = finding(&one, proven);
     with(json!({ "ready_replicas": ready, "verdict": Verdict { phase, cause, proven, deadline: None } }), deployment)

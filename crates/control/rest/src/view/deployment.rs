@@ -45,7 +45,7 @@ pub(crate) fn deployment(state: &State, deployment: &Deployment) -> model::Deplo
         image_digest: deployment.image_digest.clone().or_else(|| own_digest(state, deployment)),
         command: spec.command.clone(),
         replicas: running,
-        ready_replicas: Some(ready_replicas(state, deployment, ready)),
+        ready_replicas: ready_replicas(state, deployment, ready),
         desired_replicas: deployment.desired_replicas(),
         ports: spec.ports.clone(),
         labels: spec.labels.clone(),

@@ -111,7 +111,7 @@ pub struct Deployment {
     pub replicas: u32,
     /// Number of running instances that have passed their readiness checks.
     #[serde(default)]
-    pub ready_replicas: Option<u32>,
+    pub ready_replicas: u32,
     /// Number of requested instances.
     #[schema(maximum = 10000)]
     pub desired_replicas: u32,
@@ -247,7 +247,7 @@ impl Deployment {
 
     /// True for a worker with all its requested instances ready and no update in progress.
     pub fn is_ready(&self) -> bool {
-        let ready = self.ready_replicas.unwrap_or(self.replicas).min(self.replicas);
+        let ready = self.ready_replicas.min(self.replicas);
         let rolling = self.conditions.contains(&Condition::RollingOut);
         self.status == DeploymentStatus::Running && ready >= self.desired_replicas && !rolling
     }

@@ -125,7 +125,7 @@ pub(crate) async fn failed_probes(client: &Client, deployment: &Deployment) -> V
 /// A row with the name, status, ready replicas, old instances, nodes and message of a deployment.
 pub(crate) fn row(deployment: &Deployment, old: u32, width: usize) -> String {
     let replicas = match deployment.kind {
-        Kind::Worker => format!("{}/{}", ready(deployment), deployment.desired_replicas),
+        Kind::Worker => format!("{}/{}", deployment.ready_replicas, deployment.desired_replicas),
         Kind::Job => deployment.indexes.map(indexes::progress).unwrap_or_default(),
     };
     let reason = deployment.message.iter().cloned();
@@ -136,14 +136,10 @@ pub(crate) fn row(deployment: &Deployment, old: u32, width: usize) -> String {
     text.trim_end().to_owned()
 }
 
-fn ready(deployment: &Deployment) -> u32 {
-    deployment.ready_replicas.unwrap_or(deployment.replicas)
-}
-
 /// The state of a deployment in a sentence: `running, 0 of 1 ready: health check 0 (http) failed`.
 pub(crate) fn state_summary(deployment: &Deployment) -> String {
     let replicas = match deployment.kind {
-        Kind::Worker => format!(", {} of {} ready", ready(deployment), deployment.desired_replicas),
+        Kind::Worker => format!(", {} of {} ready", deployment.ready_replicas, deployment.desired_replicas),
         Kind::Job => deployment.indexes.map(|counts| format!(", {}", indexes::progress(counts))).unwrap_or_default(),
     };
     let reason = deployment.message.clone().or_else(|| deployment.reason.map(|reason| in_words(reason.as_str())));
@@ -312,7 +308,7 @@ mod tests {
     #[test]
     fn the_state_text_counts_ready_instances() {
         let mut worker = worker();
-        (worker.ready_replicas, worker.reason) = (Some(1), Some(Reason::NotPlaced));
+        (worker.ready_replicas, worker.reason) = (1, Some(Reason::NotPlaced));
         assert_eq!(state_summary(&worker), "running, 1 of 3 ready: not placed");
         assert_eq!(state_summary(&Deployment { status: DeploymentStatus::Running, ..job() }), "running");
     }

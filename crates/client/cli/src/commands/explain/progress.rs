@@ -26,7 +26,7 @@ impl Counts {
     fn of(worker: &Deployment, old: &OldByWorker) -> Self {
         // A process without a readiness check is ready at once. The status shows that it has not crashed at its start.
         let runs = worker.status == DeploymentStatus::Running;
-        let ready = if runs { worker.ready_replicas.unwrap_or(worker.replicas) } else { 0 };
+        let ready = if runs { worker.ready_replicas } else { 0 };
         let desired = worker.desired_replicas;
         Self { ready: ready.min(desired), desired, old: old.get(&worker.id).map_or(0, |left| left.count) }
     }
@@ -239,7 +239,7 @@ mod tests {
 
     /// The lines for one state of the worker.
     fn lines(log: &mut ProgressLog, ready: u32, desired: u32, old: u32) -> Vec<String> {
-        let worker = Deployment { ready_replicas: Some(ready), desired_replicas: desired, ..worker() };
+        let worker = Deployment { ready_replicas: ready, desired_replicas: desired, ..worker() };
         let old = OldByWorker::from([(worker.id, OldInstances { count: old, ..OldInstances::default() })]);
         log.instance_lines(&[worker], &old)
     }
@@ -304,7 +304,10 @@ mod tests {
         assert_eq!(log.status_lines(&all, &old), ["production/api waits: no suitable node"]);
         let mut steps = Vec::new();
         for one in all {
-            steps.extend(log.instance_lines(&[Deployment { status: DeploymentStatus::Running, replicas: 3, ..one }], &old));
+            steps.extend(log.instance_lines(
+                &[Deployment { status: DeploymentStatus::Running, replicas: 3, ready_replicas: 3, ..one }],
+                &old,
+            ));
         }
         assert_eq!(steps.len(), 20);
         assert_eq!(steps[19], "all workers: 150 new instances are ready (3000 of 3000 ready)");

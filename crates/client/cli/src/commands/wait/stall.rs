@@ -34,7 +34,7 @@ impl StallDetector {
         self.grace = found.iter().filter(|one| one.kind == Kind::Worker).map(grace_of).max().unwrap_or_default();
         for deployment in found {
             let limit = self.ready.entry(deployment.id).or_default();
-            let ready = deployment.ready_replicas.unwrap_or(deployment.replicas);
+            let ready = deployment.ready_replicas;
             let ready = deployment.indexes.map_or(ready, IndexCounts::ended);
             if is_active(deployment.verdict) || ready > *limit {
                 self.last = now;
@@ -93,7 +93,7 @@ mod tests {
             progress.record(&[with_cause(runs.clone(), Cause::Running)], now);
             assert!(!progress.has_stalled(now));
         }
-        let pulls = Deployment { status: DeploymentStatus::ImagePullBackOff, replicas: 0, ready_replicas: Some(0), ..job() };
+        let pulls = Deployment { status: DeploymentStatus::ImagePullBackOff, replicas: 0, ready_replicas: 0, ..job() };
         now += STALL_TIMEOUT;
         progress.record(&[with_cause(pulls, Cause::StartFailed)], now);
         assert!(progress.has_stalled(now));
@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn each_replica_that_gets_ready_counts_once() {
-        let ready = |ready| Deployment { ready_replicas: Some(ready), ..worker() };
+        let ready = |ready| Deployment { ready_replicas: ready, ..worker() };
         let start = Instant::now();
         let later = start + STALL_TIMEOUT + grace_of(&worker());
         let mut progress = StallDetector::start(start);
@@ -120,7 +120,7 @@ mod tests {
         for (health_checks, minutes) in [(Vec::new(), 10), (vec![serde_json::from_value(check).unwrap()], 15)] {
             let start = Instant::now();
             let mut progress = StallDetector::start(start);
-            progress.record(&[Deployment { ready_replicas: Some(0), health_checks, ..worker() }], start);
+            progress.record(&[Deployment { ready_replicas: 0, health_checks, ..worker() }], start);
             let deadline = start + Duration::from_mins(minutes);
             assert!(!progress.has_stalled(deadline + Duration::from_secs(30)));
             assert!(progress.has_stalled(deadline + FAILURE_GRACE));

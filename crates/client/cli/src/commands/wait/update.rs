@@ -25,7 +25,7 @@ impl Wait<'_> {
     pub(super) fn count_proven(&self, found: &mut [Deployment]) {
         for one in found {
             if self.until == Until::Done && one.kind == Kind::Worker && one.verdict.phase != Phase::Failed {
-                one.ready_replicas = Some(one.verdict.proven);
+                one.ready_replicas = one.verdict.proven;
             }
         }
     }
