@@ -16,6 +16,9 @@ use crate::limits::ACCEPT_PAUSE;
 use crate::proxy::Shared;
 use crate::worker::WorkerThread;
 
+/// The most connections that a port accepts when it closes, so that a flood cannot keep it open. Linux queues this many by default.
+const LAST_CONNECTIONS: usize = 4096;
+
 /// The purpose of a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ListenerKind {
@@ -73,6 +76,19 @@ impl Listener {
         let acceptor = lock(&self.acceptor);
         acceptor.error.as_ref().map(ToString::to_string).map(describe)
     }
+
+    /// Accepts the connections that wait in the kernel, and closes the port. The kernel would reset them, and their clients have
+    /// already connected, so they would try no other address.
+    pub(crate) fn finish(self) {
+        let mut acceptor = lock(&self.acceptor);
+        let Some(Ok(socket)) = acceptor.socket.take().map(tokio::net::TcpListener::into_std) else { return };
+        // The socket does not block, so an empty queue is an error.
+        for (stream, peer) in std::iter::from_fn(|| socket.accept().ok()).take(LAST_CONNECTIONS) {
+            if stream.set_nonblocking(true).is_ok() {
+                acceptor.distribute(stream, peer);
+            }
+        }
+    }
 }
 
 impl Drop for Listener {
@@ -98,10 +114,15 @@ impl Acceptor {
     fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Some(socket) = &self.socket else { return Poll::Pending };
         let (stream, peer) = ready!(socket.poll_accept(cx))?;
+        self.distribute(stream.into_std()?, peer);
+        Poll::Ready(Ok(()))
+    }
+
+    /// Passes a connection to the next thread, or closes it at a limit.
+    fn distribute(&mut self, stream: TcpStream, peer: SocketAddr) {
         if let Some(permit) = Permit::acquire(&self.shared, peer.ip()) {
             self.turn = (self.turn + 1) % self.queues.len();
-            let _ = self.queues[self.turn].send(Accepted { stream: stream.into_std()?, peer, kind: self.kind, permit });
+            let _ = self.queues[self.turn].send(Accepted { stream, peer, kind: self.kind, permit });
         }
-        Poll::Ready(Ok(()))
     }
 }

@@ -171,8 +171,8 @@ impl Proxy {
     /// HTTP/2 connections get a graceful GOAWAY. The proxy is drained when its status has no connections.
     pub fn drain(&self) {
         let mut listeners = lock(&self.listeners);
-        listeners.clear();
         self.shared.draining.store(true, Relaxed);
+        listeners.drain(..).for_each(Listener::finish);
     }
 }
 

@@ -122,8 +122,9 @@ impl State {
         }
         tracing::info!("process {} drains for at most {} seconds", std::process::id(), limit.as_secs());
         self.drain = Some((now, now + limit));
-        self.proxy.drain();
+        // The proxy closes the last descriptor of each port, so that no connection arrives after it has accepted the waiting ones.
         self.listeners.release();
+        self.proxy.drain();
         // A successor connects to all older processes itself.
         self.predecessors.clear();
     }

@@ -32,6 +32,24 @@ async fn a_new_proxy_takes_over_a_socket_while_the_old_one_drains() {
 }
 
 #[tokio::test]
+async fn connections_that_wait_at_the_start_of_a_drain_get_their_response() {
+    let (lab, instance) = Lab::simple();
+    instance.named("a");
+    let socket = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut waiting = Vec::new();
+    for _ in 0..50 {
+        let mut client = Wire::connect(socket.local_addr().unwrap()).await;
+        client.send(GET).await;
+        waiting.push(client);
+    }
+    lab.proxy.listen(ListenerKind::Http, socket).unwrap();
+    lab.proxy.drain();
+    for mut client in waiting {
+        assert_eq!(client.read().await.body, "a /");
+    }
+}
+
+#[tokio::test]
 async fn connections_have_a_limit_and_end_with_the_proxy() {
     let (lab, instance) = Lab::with(Limits { max_connections: 1, ..Limits::default() });
     let (mut first, _wire) = (lab.send(GET).await, instance.answer("").await);
