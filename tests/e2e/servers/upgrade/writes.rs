@@ -9,29 +9,30 @@ use serde_json::Value;
 
 const PAUSE_BETWEEN_WRITES: Duration = Duration::from_millis(100);
 
-/// Calls `upgrade` while a user creates namespaces, with whichever of the two programs the cluster accepts. Afterwards, each
-/// acknowledged one must exist.
+/// Calls `upgrade` while two users create namespaces, one with each program. Afterwards, each acknowledged one must exist.
+///
+/// The users do not wait for each other, because a command of the previous program retries for some time after the switch.
 pub(super) fn under_writes(previous: &RingCli, current: &RingCli, upgrade: impl FnOnce()) {
     let stop = AtomicBool::new(false);
-    let write = || {
+    let write = |user: &str, ring: &RingCli| {
         let mut acknowledged = Vec::new();
         for number in (0..20_000).take_while(|_| !stop.load(Ordering::Relaxed)) {
-            let name = format!("write-{number}");
-            let creates = |ring: &RingCli| ring.run(["namespace", "create", &name]).is_ok_and(|outcome| outcome.success());
-            if creates(current) || creates(previous) {
+            let name = format!("{user}-{number}");
+            if ring.run(["namespace", "create", &name]).is_ok_and(|outcome| outcome.success()) {
                 acknowledged.push((name, Instant::now()));
             }
             std::thread::sleep(PAUSE_BETWEEN_WRITES);
         }
         acknowledged
     };
-    let acknowledged = std::thread::scope(|scope| {
-        let writer = scope.spawn(write);
+    let mut acknowledged = std::thread::scope(|scope| {
+        let writers = [scope.spawn(|| write("previous", previous)), scope.spawn(|| write("current", current))];
         let upgraded = catch_unwind(AssertUnwindSafe(upgrade));
         stop.store(true, Ordering::Relaxed);
         upgraded.unwrap_or_else(|panic| resume_unwind(panic));
-        writer.join().unwrap()
+        writers.map(|writer| writer.join().unwrap()).concat()
     });
+    acknowledged.sort_by_key(|(_, time)| *time);
     let stored: Value = current.json(["namespace", "list", "-o", "json"]).unwrap();
     let is_stored = |name: &str| stored.as_array().unwrap().iter().any(|one| one["name"] == name);
     let lost: Vec<_> = acknowledged.iter().map(|(name, _)| name).filter(|name| !is_stored(name)).collect();
