@@ -22,8 +22,8 @@ stage kvm "micro-VMs with Cloud Hypervisor, virtiofsd and /dev/kvm (root)"
 stage emulated "complete guests of micro-VMs in emulated machines (root)"
 stage machines "power cuts and memory pressure on an emulated server (root)"
 
-# Each of these stages uses about one core, so two run together. The first pair has timeouts, so no compiler runs beside it.
-declare -A partners=([dashboard]=rest-fuzz [fuzz]=dependencies)
+# The dashboard uses about one core, so these stages run beside it, one after the other.
+declare -A partners=([dashboard]='rest-fuzz dependencies')
 
 # Filters of nextest. The default stage has each test that no other stage has.
 guests='package(ring-tests) & test(/^e2e::servers::micro_vms::/)'
@@ -87,7 +87,7 @@ run_small_lab() {
     while read -r area program start; do
         filter+=" | binary(=$program)${start:+ & test(/^$start/)}"
     done < <(small_lab_lines)
-    RING_FAULT_KINDS=$faults RING_LIFE_STEPS=2 run_tests small-lab "($lab) & ($filter)"
+    RING_FAULT_KINDS=$faults run_tests small-lab "($lab) & ($filter)"
     # Without this check, a renamed test would leave the stage unnoticed.
     while read -r area program start; do
         grep -qF "::$program $start" "$logs/small-lab" || record failed 0 "small-lab.txt: no test matches '$area $program $start'"

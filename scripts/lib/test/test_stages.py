@@ -30,7 +30,7 @@ PROGRAMS = {
     # Each side of a named pipe waits for the other one.
     "scripts/test-dashboard": '[ -n "$1" ] || timeout 90 cat meeting',
     "scripts/api-fuzz": """[ -n "$1" ] || { timeout 90 sh -c 'echo met >meeting'; echo fuzzed; exit "$FUZZ"; }""",
-    **dict.fromkeys(["bin/cargo-nextest", "bin/clippy-driver", "bin/python3"], ""),
+    **dict.fromkeys(["bin/cargo-nextest", "bin/cargo-deny", "bin/clippy-driver", "bin/python3"], ""),
     **dict.fromkeys(["scripts/setup", "scripts/lib/check-python", "scripts/lib/install-server"], ""),
 }
 FAILURE = "<failure/>\n<system-err>thread 'a' panicked at a.rs:1:\nno reply\n</system-err>"
@@ -113,6 +113,11 @@ class Stages(unittest.TestCase):
         self.assertEqual(output.count("== fuzzed REST API\n"), 1)
         self.assertIn(" min  rest-fuzz\n", output)
         self.assertIn("failed: fuzzed REST API", self.run_script(1, "dashboard", "rest-fuzz", FUZZ="1"))
+
+    def test_a_stage_can_have_several_partners(self) -> None:
+        output = self.run_script(0, "dashboard", "rest-fuzz", "dependencies", FUZZ="0")
+        self.assertRegex(output, r"(?s)== dashboard: passed.*== fuzzed REST API: passed.*== client alone: passed")
+        self.assertEqual(output.count("== client alone\n"), 1)
 
     def test_an_error_of_nextest_fails(self) -> None:
         self.assertIn("nextest (exit code 101)", self.run_script(1, FIRST="crash"))
