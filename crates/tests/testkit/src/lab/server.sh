@@ -53,6 +53,8 @@ if [ "$1" = create ]; then
     create "${@:2}"
 else
     groups=$(findmnt --noheadings --first-only --types cgroup2 --output TARGET)
+    # After a power cut, the last thread of QEMU needs a moment to free the memory. The wait for the boot has the deadline.
+    while grep -qs '^populated 1' "$groups/$cgroup/cgroup.events"; do sleep 0.1; done
     # The groups of the previous boot would keep this process out.
     [ ! -d "$groups/$cgroup" ] || find "$groups/$cgroup" -depth -type d -delete
     mkdir -p "$groups/$cgroup"
