@@ -16,7 +16,7 @@ use crate::format::ListArgs;
 use crate::globals::Globals;
 use crate::node::{AgentCommand, NodeCommand, ServerCommand};
 use crate::output::stdout_info;
-use crate::{help, namespace_option};
+use crate::{help, losses, namespace_option};
 
 /// Run containers, processes and micro-VMs on one or more hosts
 #[derive(Debug, Parser)]
@@ -33,7 +33,7 @@ const HELP_WIDTH: usize = 80;
 
 /// The complete tree of commands and options.
 pub(crate) fn command() -> clap::Command {
-    help::with_examples(namespace_option::add_to(Cli::command()))
+    help::with_examples(losses::show_option(namespace_option::add_to(Cli::command())))
 }
 
 /// Parses a command line. Its first word is the program name.
@@ -62,7 +62,7 @@ pub(crate) enum Command {
     Apply(apply::ApplyArgs),
     /// Show what manifests or a Compose project would change
     Diff(diff::DiffArgs),
-    /// Delete the objects of manifests or of a Compose project; named volumes stay
+    /// Delete the objects of manifests or of a Compose project; their data stays
     Delete(delete::DeleteArgs),
     /// List running deployments with their instances
     Ps(deployment::ps::Ps),

@@ -93,7 +93,7 @@ impl Request {
         let before = &words[..command_index(&words)];
         let config = value_of(&words, "--config", "--config").map(Into::into);
         Self {
-            globals: Globals { context: value_of(before, "-c", "--context"), config },
+            globals: Globals { context: value_of(before, "-c", "--context"), config, accept: Vec::new() },
             namespace: value_of(&words, "-n", "--namespace"),
         }
     }

@@ -14,6 +14,7 @@ use crate::env::env_var;
 use crate::error::CliError;
 use crate::globals::Globals;
 use crate::job_login::JobLogin;
+use crate::losses::with_consent;
 use crate::suggest::closest_name;
 
 /// Timeouts of a single attempt. The first answer or error ends the request.
@@ -222,7 +223,7 @@ impl Context {
             None => connect(Some(self.token(&target)?.ok_or_else(|| CliError::NotLoggedIn(target.hosts.clone()))?))?,
         };
         self.used_api.set(true);
-        Ok(client.with_context_namespace(self.configured_namespace().cloned()))
+        Ok(with_consent(client, &self.globals.accept).with_context_namespace(self.configured_namespace().cloned()))
     }
 }
 

@@ -260,12 +260,21 @@ impl CliError {
     pub(crate) fn details(&self) -> Vec<String> {
         match self {
             Self::Invalid { violations, .. } => violations.iter().map(format_violation).collect(),
-            Self::Api(ClientError::Problem(problem)) => problem.violations.iter().map(format_violation).collect(),
+            Self::Api(ClientError::Problem(problem)) => {
+                let losses = problem.consequences.iter().map(ToString::to_string);
+                problem.violations.iter().map(format_violation).chain(losses).collect()
+            }
             Self::Ambiguous { matches, .. } => matches.clone(),
             Self::Failed { details, .. } | Self::WaitFailed { details, .. } => details.clone(),
-            Self::PartialFailure { failures, .. } => failures.iter().map(ToString::to_string).collect(),
+            Self::PartialFailure { failures, .. } => failures.iter().flat_map(Self::with_losses).collect(),
             _ => Vec::new(),
         }
+    }
+
+    /// The message, and below it the losses, because the message of that refusal names no object.
+    fn with_losses(&self) -> Vec<String> {
+        let losses = if let Self::Api(ClientError::Problem(problem)) = self { &problem.consequences[..] } else { &[] };
+        [self.to_string()].into_iter().chain(losses.iter().map(|loss| format!("  {loss}"))).collect()
     }
 }
 

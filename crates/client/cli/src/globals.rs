@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use ring_types::LossName;
 
 /// Options of all commands.
 #[derive(Clone, Debug, Default, Args)]
@@ -14,6 +15,9 @@ pub(crate) struct Globals {
     /// Configuration file [env: RING_CONFIG_FILE; default: config.toml in the configuration directory]
     #[arg(long, global = true, value_name = "FILE", display_order = 900)]
     pub(crate) config: Option<PathBuf>,
+    /// Accept a loss of data or protection
+    #[arg(long, global = true, hide = true, value_name = "LOSS", value_delimiter = ',')]
+    pub(crate) accept: Vec<LossName>,
 }
 
 impl Globals {
@@ -31,7 +35,7 @@ pub(crate) fn command_index(words: &[String]) -> usize {
     let mut at = 0;
     while let Some(option) = words.get(at).filter(|word| word.starts_with('-')) {
         // The value of an option can look like a command, as in `ring -c ps nodes`.
-        at += if matches!(option.as_str(), "-c" | "--context" | "--config" | "-n" | "--namespace") { 2 } else { 1 };
+        at += if matches!(option.as_str(), "-c" | "--context" | "--config" | "--accept" | "-n" | "--namespace") { 2 } else { 1 };
     }
     at.min(words.len())
 }

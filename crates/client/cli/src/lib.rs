@@ -21,6 +21,7 @@ mod globals;
 mod help;
 mod host_checks;
 mod job_login;
+mod losses;
 mod namespace_option;
 mod next_step;
 mod node;

@@ -39,7 +39,7 @@ pub(crate) fn move_to_command(root: &Command, line: &[OsString]) -> Option<Vec<O
         match &*word.to_string_lossy() {
             "-n" | "--namespace" => moved.extend([word, words.next()?]),
             // The value stays with its option, because it can look like a command.
-            "-c" | "--context" | "--config" => kept.extend([word, words.next()?]),
+            "-c" | "--context" | "--config" | "--accept" => kept.extend([word, words.next()?]),
             text if text.starts_with("-n") || text.starts_with("--namespace=") => moved.push(word),
             text if text.starts_with('-') => kept.push(word),
             _ => {

@@ -14,6 +14,13 @@ pub(crate) fn is_stdin_terminal() -> bool {
     io::stdin().is_terminal()
 }
 
+/// Reads one line, and returns whether it says yes.
+pub(crate) fn read_answer() -> io::Result<bool> {
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer)?;
+    Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
+}
+
 /// The size of the terminal. If the terminal does not report it, the usual size.
 pub(crate) fn size() -> TerminalSize {
     let known = tcgetwinsize(io::stdin()).ok().filter(|size| size.ws_row > 0 && size.ws_col > 0);

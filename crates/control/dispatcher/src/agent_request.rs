@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use ring_proto::Wire;
 use ring_proto::agent::v1::question::{
-    About, Disks, HealthHistory, HostHistory, Ingress, ListMarks, MarkVolume, MeasureVolumes, Metrics, PruneImages, Stats,
-    Tunnels,
+    About, Disks, FindFolders, HealthHistory, HostHistory, Ingress, ListMarks, MarkVolume, MeasureVolumes, Metrics, PruneImages,
+    Stats, Tunnels,
 };
 use ring_proto::agent::v1::{
     Answer, Disk, FoundRequests, HostUsage, InstanceStats, LogPage, LogSearch, LogSelection, LogsDeleted, NodeMetrics,
@@ -105,6 +105,14 @@ impl AgentClient {
     /// Returns the marks of all volumes on the host of a node, also those of other clusters.
     pub async fn volume_marks(&self, node: NodeId) -> Result<Vec<CopyMark>, AgentRequestError> {
         self.ask_marks(node, About::ListMarks(ListMarks {})).await
+    }
+
+    /// Returns the paths that have contents on the host of a node.
+    pub async fn find_folders(&self, node: NodeId, paths: Vec<String>) -> Result<Vec<String>, AgentRequestError> {
+        match self.ask(node, String::new(), About::FindFolders(FindFolders { paths })).await? {
+            answer::About::Folders(found) => Ok(found.paths),
+            _ => Err(unexpected_answer()),
+        }
     }
 
     async fn ask_marks(&self, node: NodeId, about: About) -> Result<Vec<CopyMark>, AgentRequestError> {

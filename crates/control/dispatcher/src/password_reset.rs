@@ -35,7 +35,8 @@ pub(super) async fn reset_password(
         revoke_tokens: false,
         expected_version: None,
     };
-    let audited = AuditedCommand { note: note(&state, store, by, from), command: Box::new(Command::UpdateUser(update)) };
+    let audited =
+        AuditedCommand { accepted: None, note: note(&state, store, by, from), command: Box::new(Command::UpdateUser(update)) };
     let done = store.propose(ids::random_request_id(), Command::Audited(Box::new(audited))).await;
     let done = done.map_err(|error| Status::unavailable(error.to_string()))?;
     if let Reply::Refused(refusal) = &done.reply {

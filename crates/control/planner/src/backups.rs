@@ -1,7 +1,7 @@
 //! Decides when a backup of a volume or a snapshot of the cluster is due or late.
 
 use ring_state::{BackupRecord, BackupTarget, State, TransferWork, Volume};
-use ring_types::{BackupMode, BackupPolicy, Schedule, Span, Timestamp, TransferKind};
+use ring_types::{BackupMode, BackupOrigin, BackupPolicy, Schedule, Span, Timestamp, TransferKind};
 
 /// A failed backup is repeated after this time, unless its schedule comes first.
 const RETRY_DELAY: Span = Span::seconds(15 * 60);
@@ -13,7 +13,7 @@ const CHECK_PARTS: u32 = 10;
 
 /// The schedule and the results of one repository.
 pub struct Backups<'a> {
-    pub target: &'a str,
+    pub target: String,
     pub schedule: Option<Schedule>,
     /// None before the first attempt with this target.
     pub record: Option<&'a BackupRecord>,
@@ -29,14 +29,14 @@ impl<'a> Backups<'a> {
     /// None without a policy and without an earlier backup.
     pub fn of_volume(state: &'a State, volume: &'a Volume) -> Option<Self> {
         let (namespace, name) = (&volume.namespace, &volume.name);
-        let policy = state.backup_policy(namespace, name).map(|(_, policy)| policy);
-        let target = policy.map(|policy| &policy.target).or_else(|| Some(&volume.backups.as_ref()?.target))?;
+        let policy = state.policy_in_effect(volume).map(|(policy, _)| policy);
+        let target = policy.as_ref().map(|policy| &policy.target).or_else(|| Some(&volume.backups.as_ref()?.target))?.clone();
         let running = state.open_transfer(namespace, name).filter(|open| open.kind() == TransferKind::Backup);
-        let copies_files = policy.is_none_or(|policy| policy.mode != BackupMode::Dump);
+        let copies_files = policy.as_ref().is_some_and(|policy| policy.mode != BackupMode::Dump);
         Some(Self {
+            schedule: policy.as_ref().and_then(BackupPolicy::times).filter(|_| volume.used),
+            record: volume.backups.as_ref().filter(|record| record.target == target),
             target,
-            schedule: policy.and_then(BackupPolicy::times).filter(|_| volume.used),
-            record: volume.backups.as_ref().filter(|record| record.target == *target),
             since: volume.lineage.reset_at.filter(|_| volume.lineage.began_empty).unwrap_or(volume.created_at),
             running_since: running.map(|open| open.created_at),
             omitted: copies_files.then(|| state.omitted_folder(namespace, name)).flatten(),
@@ -49,7 +49,7 @@ impl<'a> Backups<'a> {
             (target.snapshot_plan.as_ref().map(|plan| Schedule::new(plan.schedule.as_str())), target.snapshots.as_ref());
         let since = target.snapshot_requested.unwrap_or(target.created_at);
         let (running_since, omitted) = (target.snapshot_requested, None);
-        let target = target.name.as_str();
+        let target = target.name.to_string();
         (schedule.is_some() || record.is_some()).then_some(Self { target, schedule, record, since, running_since, omitted })
     }
 
@@ -81,7 +81,7 @@ impl<'a> Backups<'a> {
             .schedule
             .as_ref()
             .filter(|_| state.drill().is_none())
-            .and_then(|_| state.writable_target(self.target).err())
+            .and_then(|_| state.writable_target(&self.target).err())
             .map(|reason| reason.to_string());
         let failed = || {
             self.record.filter(|record| !record.error.is_empty()).map(|record| {
@@ -98,18 +98,26 @@ impl<'a> Backups<'a> {
     }
 }
 
-/// The warning for a copy of a volume that lacks `folder`.
+/// Why a volume can have no complete copy.
 pub fn omission(folder: &str) -> String {
-    format!("backups omit {folder}, because the image keeps it in an anonymous volume; mount a named volume at this path")
+    format!(
+        "a backup would omit {folder}, because the image keeps it in an anonymous volume; use mode: dump, or move that data into a \
+         named volume at this path; for a cache, add the mount {{type: volume, destination: {folder}, backup: none}}"
+    )
 }
 
 /// The work for a backup of a volume. Once a week, it includes a check.
-pub fn backup_work(state: &State, volume: &Volume, policy: BackupPolicy, now: Timestamp) -> TransferWork {
+pub fn backup_work(
+    state: &State,
+    volume: &Volume,
+    (policy, origin): (BackupPolicy, Option<BackupOrigin>),
+    now: Timestamp,
+) -> TransferWork {
     let deployment = state.backup_policy(&volume.namespace, &volume.name).map(|(owner, _)| owner.spec.name.to_string());
     let check_part = match volume.backups.as_ref().filter(|record| record.target == policy.target) {
         Some(record) if record.is_damaged => BackupRecord::ALL_PARTS,
         Some(record) if record.checked_at.is_some_and(|at| at + CHECK_INTERVAL <= now) => record.checks % CHECK_PARTS + 1,
         _ => 0,
     };
-    TransferWork::Backup { policy, deployment: deployment.unwrap_or_default(), check_part }
+    TransferWork::Backup { policy, deployment: deployment.unwrap_or_default(), check_part, origin }
 }

@@ -7,13 +7,15 @@ use axum::http::Uri;
 use axum::http::header::CONTENT_LENGTH;
 use axum::http::request::Parts;
 use axum::http::uri::PathAndQuery;
-use ring_api::IDEMPOTENCY_KEY;
 use ring_api::errors::ErrorCode;
+use ring_api::{ACCEPT_HEADER, IDEMPOTENCY_KEY};
 use ring_ca::ids;
 use ring_dispatcher::wait_applied;
-use ring_state::{AuditContext, AuditRecord, AuditedCommand, Command, RefusalCode, Reply, State};
+use ring_state::{
+    AuditContext, AuditRecord, AuditedCommand, Command, Explanation, Refusal, RefusalCode, RefusalReason, Reply, State,
+};
 use ring_store::Committed;
-use ring_types::{Name, RequestId, Rule};
+use ring_types::{Accepted, Consequence, ConsequenceKind, Name, RequestId, Rule};
 
 use super::auth::Caller;
 use super::error::{ApiError, Result};
@@ -23,13 +25,34 @@ use super::{App, audit, telemetry};
 /// Longest idempotency key in bytes.
 const MAX_KEY: usize = 255;
 
-/// The id, the audit note and the weight of a request. Requests of one caller with the same `Idempotency-Key` and route have the same id.
+/// The id, the audit note, the weight and the accepted losses of a request. Requests of one caller with the same
+/// `Idempotency-Key`, route and losses have the same id.
 #[derive(Clone)]
-pub(super) struct RequestContext(pub(super) RequestId, pub(super) Arc<AuditContext>, Weight);
+pub(super) struct RequestContext(pub(super) RequestId, pub(super) Arc<AuditContext>, Weight, Accepted);
 
 impl RequestContext {
-    pub(super) const fn new(id: RequestId, note: Arc<AuditContext>) -> Self {
-        Self(id, note, Weight::ONE)
+    pub(super) fn new(id: RequestId, note: Arc<AuditContext>) -> Self {
+        Self(id, note, Weight::ONE, Accepted::default())
+    }
+
+    /// For a route or a parameter whose purpose is this loss.
+    pub(super) fn accepting(mut self, kind: ConsequenceKind) -> Self {
+        self.3.add(kind);
+        self
+    }
+
+    /// Fails if the request does not accept all harmful consequences. A repeated request gets its first reply from the commit.
+    pub(super) fn check(&self, state: &State, consequences: &[Consequence]) -> Result<()> {
+        let refused = self.3.refused(consequences);
+        if refused.is_empty() || state.past_request(self.0).is_some_and(|past| !matches!(past.reply, Reply::Refused(_))) {
+            return Ok(());
+        }
+        Err(ApiError::harmful(refused))
+    }
+
+    fn audited(&self, command: Command) -> Command {
+        let (note, accepted) = (AuditContext::clone(&self.1), Some(self.3.clone()));
+        Command::Audited(Box::new(AuditedCommand { note, command: Box::new(command), accepted }))
     }
 
     /// An id for a second command or an object of the same request.
@@ -45,15 +68,25 @@ impl FromRequestParts<App> for RequestContext {
         let note = audit::request_note(parts, &app.name);
         let length = parts.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
         let weight = Weight::of_body(length.unwrap_or_default());
-        let Some(key) = parts.headers.get(IDEMPOTENCY_KEY) else { return Ok(Self(ids::ordered_request_id(), note, weight)) };
+        let accepted = accepted_losses(parts)?;
+        let Some(key) = parts.headers.get(IDEMPOTENCY_KEY) else {
+            return Ok(Self(ids::ordered_request_id(), note, weight, accepted));
+        };
         if key.is_empty() || key.len() > MAX_KEY {
             let detail = format!("Idempotency-Key must have 1 to {MAX_KEY} bytes");
             return Err(ApiError::new(ErrorCode::RequestIdempotencyKey, detail));
         }
         let user = parts.extensions.get::<Caller>().map(|caller| caller.user.id.0.into_bytes()).unwrap_or_default();
-        let route = format!("{} {}", parts.method, route(&parts.uri));
-        Ok(Self(ids::request_id(&[b"api", &user, route.as_bytes(), key.as_bytes()]), note, weight))
+        // The log remembers a refusal, so the repetition that accepts the losses has to be another request.
+        let route = format!("{} {} {accepted}", parts.method, route(&parts.uri));
+        Ok(Self(ids::request_id(&[b"api", &user, route.trim_end().as_bytes(), key.as_bytes()]), note, weight, accepted))
     }
+}
+
+fn accepted_losses(parts: &Parts) -> Result<Accepted> {
+    let values: Vec<_> =
+        parts.headers.get_all(ACCEPT_HEADER).iter().map(|value| String::from_utf8_lossy(value.as_bytes())).collect();
+    values.join(",").parse().map_err(|error| ApiError::new(ErrorCode::RequestQuery, format!("header Ring-Accept: {error}")))
 }
 
 /// The path and query. HTTP/2 and proxies also send the host, which differs between control nodes.
@@ -62,23 +95,27 @@ fn route(target: &Uri) -> &str {
 }
 
 impl App {
-    async fn propose(&self, request: RequestId, weight: Weight, command: Command) -> Result<Committed> {
-        let _waiting = self.writes().enter(weight);
-        Ok(telemetry::propose(&self.store, request, command).await?)
+    async fn propose(&self, request: &RequestContext, command: Command) -> Result<Committed> {
+        let _waiting = self.writes().enter(request.2);
+        Ok(telemetry::propose(&self.store, request.0, request.audited(command)).await?)
     }
 
     /// Commits a command with its audit record. A rejection is an error.
-    pub(super) async fn commit(
-        &self,
-        RequestContext(request, note, weight): &RequestContext,
-        command: Command,
-    ) -> Result<Committed> {
-        let audited = AuditedCommand { note: AuditContext::clone(note), command: Box::new(command) };
-        let done = self.propose(*request, *weight, Command::Audited(Box::new(audited))).await?;
+    pub(super) async fn commit(&self, request: &RequestContext, command: Command) -> Result<Committed> {
+        let done = self.propose(request, command.clone()).await?;
         match done.reply {
-            Reply::Refused(refusal) => Err(refusal.into()),
+            Reply::Refused(refusal) => Err(self.explain(request, command, refusal).await),
             _ => Ok(done),
         }
+    }
+
+    /// The log stores only the names of refused losses, so their texts come from the current state.
+    async fn explain(&self, request: &RequestContext, command: Command, refusal: Refusal) -> ApiError {
+        let is_harmful =
+            matches!(&refusal.explanation, Explanation::Reason(reason) if matches!(**reason, RefusalReason::Harmful { .. }));
+        let state = if is_harmful { self.store.read().await.ok() } else { None };
+        let refused = state.map(|state| request.3.refused(&state.consequences_of(command, self.store.now())));
+        ApiError::from(refusal).with_losses(refused.unwrap_or_default())
     }
 
     /// Commits a command, and returns the state with its result.
@@ -102,16 +139,14 @@ impl App {
         state: &State,
         build: impl Fn(&State) -> Result<Command>,
     ) -> Result<Committed> {
-        let note = |command| AuditedCommand { note: AuditContext::clone(&request.1), command: Box::new(command) };
-        let first = Command::Audited(Box::new(note(build(state)?)));
-        let done = self.propose(request.0, request.2, first).await?;
+        let done = self.propose(request, build(state)?).await?;
         match done.reply {
             Reply::Refused(refusal) if refusal.code == RefusalCode::Stale => {
-                let again = RequestContext(request.derive_id("sealed-again"), request.1.clone(), request.2);
+                let again = RequestContext(request.derive_id("sealed-again"), request.1.clone(), request.2, request.3.clone());
                 let state = self.store.read().await?;
                 self.commit(&again, build(&state)?).await
             }
-            Reply::Refused(refusal) => Err(refusal.into()),
+            Reply::Refused(refusal) => Err(self.explain(request, build(state)?, refusal).await),
             _ => Ok(done),
         }
     }

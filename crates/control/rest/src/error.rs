@@ -8,7 +8,7 @@ use ring_api::query::QueryError;
 use ring_ca::pki::{IssueError, SealError};
 use ring_state::{AuditRefusal, Explanation, Refusal, RefusalCode, RefusalReason};
 use ring_store::{MemberError, MissingMember, ProposeError, ReadError};
-use ring_types::{Name, Rule, Violation};
+use ring_types::{Consequence, Name, Rule, Violation};
 
 use super::audit::RejectedRequest;
 use crate::rejection_metrics::Limit;
@@ -82,6 +82,20 @@ impl ApiError {
 
     pub(super) fn invalid(violations: Vec<Violation>) -> Self {
         Self::from_problem(Problem::invalid(violations))
+    }
+
+    pub(super) fn harmful(refused: Vec<Consequence>) -> Self {
+        Self::from_problem(Problem::harmful(refused))
+    }
+
+    /// Describes a refusal of the log by its losses, if there are any.
+    pub(super) fn with_losses(self, refused: Vec<Consequence>) -> Self {
+        if refused.is_empty() { self } else { Self { problem: Box::new(Problem::harmful(refused)), ..self } }
+    }
+
+    /// Replaces the hint of a refusal of losses, for a request that has an own parameter for them.
+    pub(super) fn hint_for_losses(self, hint: &str) -> Self {
+        if self.problem.consequences.is_empty() { self } else { self.hint(hint) }
     }
 
     /// One violation. `field` is the name of the field in error codes.

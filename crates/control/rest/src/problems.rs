@@ -6,6 +6,7 @@ mod data;
 mod leader;
 mod measure;
 mod nodes;
+mod unprotected;
 
 use ring_planner::problems::{self, Pace};
 use ring_state::{State, Symptom};
@@ -17,6 +18,7 @@ fn of_state(state: &State, now: Timestamp, pace: Pace) -> Vec<Symptom> {
     let mut found = problems::of_workloads(state, now, pace);
     found.extend(nodes::symptoms(state));
     found.extend(data::symptoms(state, now, pace));
+    found.extend(unprotected::symptoms(state, now));
     found
 }
 

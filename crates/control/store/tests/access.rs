@@ -38,7 +38,11 @@ fn revoke(n: u128) -> Command {
         served_by: "c1".into(),
         action: "token.revoke".into(),
     };
-    Command::Audited(Box::new(AuditedCommand { note, command: Box::new(Command::RevokeTokens { ids: vec![id(n)] }) }))
+    Command::Audited(Box::new(AuditedCommand {
+        accepted: None,
+        note,
+        command: Box::new(Command::RevokeTokens { ids: vec![id(n)] }),
+    }))
 }
 
 fn knows(state: &State, n: u128) -> bool {

@@ -3,22 +3,33 @@
 use std::mem;
 use std::time::{Duration, Instant};
 
+use ring_planner::backups::omission;
 use ring_proto::Wire as _;
 use ring_proto::agent::v1::volume_stream::{Backup, Restore, Work};
 use ring_proto::agent::v1::{NewData, VolumeData};
 use ring_state::TransferCommand;
 use ring_types::TransferPhase::{Final, Stopping, Succeeded};
-use ring_types::{BackupLocation, BackupPolicy, Name, RuntimeKind, Span, VolumeNote};
+use ring_types::{BackupLocation, BackupMode, BackupOrigin, BackupPolicy, Name, RuntimeKind, Span, VolumeNote};
 
 use crate::cluster::Result;
 use crate::run::Run;
 use crate::stream::{SILENCE_LIMIT, Stream, new_data, old_data, volume_data};
 
-pub(crate) async fn back_up(run: &Run, policy: &BackupPolicy, deployment: &str, check_part: u32) -> Result<()> {
+pub(crate) async fn back_up(
+    run: &Run,
+    (policy, origin): (&BackupPolicy, Option<BackupOrigin>),
+    deployment: &str,
+    check_part: u32,
+) -> Result<()> {
     let state = run.cluster.store.local_state();
     let limit = policy.max_pause.map_or(Duration::ZERO, Span::duration) + SILENCE_LIMIT;
     let folder = state.backup_target(&policy.target).filter(|target| matches!(target.location, BackupLocation::Folder { .. }));
     for copy in &run.transfer.volumes {
+        if let Some(omitted) =
+            state.omitted_folder(&run.transfer.namespace, &copy.name).filter(|_| policy.mode != BackupMode::Dump)
+        {
+            return Err(omission(omitted));
+        }
         let record = copy.old.and_then(|id| state.volume(id)?.backups.as_ref());
         let is_first = record.is_none_or(|record| record.target != policy.target || record.success_at.is_none());
         if let Some(folder) = folder.filter(|folder| is_first && folder.mount_depth == 0) {
@@ -33,6 +44,7 @@ pub(crate) async fn back_up(run: &Run, policy: &BackupPolicy, deployment: &str, 
             check_part,
             content,
             confirms: true,
+            origin: origin.map(|origin| origin.to_string()).unwrap_or_default(),
         };
         follow(run, old_data(&state, &run.transfer, copy), Work::Backup(backup), limit).await?;
     }

@@ -207,11 +207,11 @@ impl Leader {
             let (namespace, name) = (volume.namespace.clone(), volume.name.clone());
             if backups.is_due(now)
                 && !volume.lineage.is_outdated
-                && state.writable_target(backups.target).is_ok()
+                && state.writable_target(&backups.target).is_ok()
                 && state.open_transfer(&namespace, &name).is_none()
-                && let Some((node, (_, policy))) = volume.node.zip(state.backup_policy(&volume.namespace, &volume.name))
+                && let Some((node, policy)) = volume.node.zip(state.policy_in_effect(volume))
             {
-                let (id, work) = (TransferId(uuid::Uuid::now_v7()), backup_work(state, volume, policy.clone(), now));
+                let (id, work) = (TransferId(uuid::Uuid::now_v7()), backup_work(state, volume, policy, now));
                 self.cluster.propose(TransferCommand::Start { id, namespace, name, node, work }).await?;
             }
         }
@@ -221,7 +221,7 @@ impl Leader {
     async fn note_lateness(&self, backups: &Backups<'_>, volume: Option<VolumeId>, now: Timestamp) -> Result<()> {
         if backups.record.is_none_or(|record| !record.is_late)
             && backups.is_late(now)
-            && let Ok(name) = Name::new(backups.target)
+            && let Ok(name) = Name::new(&backups.target)
         {
             self.cluster.propose(BackupCommand::NoteLate { name, volume }).await?;
         }
@@ -237,8 +237,8 @@ async fn execute(cluster: Cluster, transfer: Arc<Transfer>) {
         }
         match &run.transfer.work {
             TransferWork::Move { source, max_downtime } => moves::run(&run, *source, *max_downtime).await,
-            TransferWork::Backup { policy, deployment, check_part } => {
-                backups::back_up(&run, policy, deployment, *check_part).await
+            TransferWork::Backup { policy, deployment, check_part, origin } => {
+                backups::back_up(&run, (policy, *origin), deployment, *check_part).await
             }
             TransferWork::Restore { target, origin, origin_namespace, backup, runtime, .. } => {
                 let namespace = origin_namespace.as_ref().unwrap_or(&run.transfer.namespace);

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use ring_restic::{Access, Keep, KnownFolders, Progress, Repository};
 use ring_state::{BackupCommand, BackupTarget};
-use ring_types::{BackupLocation, Retention};
+use ring_types::{BackupLocation, Retention, Timestamp};
 
 use crate::cluster::Cluster;
 use crate::repository::BucketKeys;
@@ -33,6 +33,25 @@ pub(crate) async fn run(cluster: Cluster, target: Arc<BackupTarget>, folders: Kn
     let _ = cluster.propose(BackupCommand::RecordSnapshot { name, request, error: error.unwrap_or_default() }).await;
 }
 
+/// A new cluster often gets the bucket of a lost one. A restore would then take its empty state for the newest snapshot.
+fn check_no_other_cluster(
+    cluster: &Cluster,
+    target: &BackupTarget,
+    repository: &Repository,
+) -> Result<(), Box<dyn std::error::Error>> {
+    let is_unrequested = target.snapshot_requested.is_none_or(|at| at == target.created_at);
+    let is_first = target.snapshots.as_ref().is_none_or(|record| record.success_at.is_none());
+    let Some(created_at) = cluster.store.local_state().meta().map(|meta| meta.created_at) else { return Ok(()) };
+    if is_unrequested && is_first && repository.list()?.iter().any(|snapshot| Timestamp(snapshot.time_ms) < created_at) {
+        let name = &target.name;
+        return Err(format!(
+            "the target has snapshots of an earlier cluster; use another --prefix, or continue them with `ring backup cluster --target {name}`"
+        )
+        .into());
+    }
+    Ok(())
+}
+
 fn store(
     cluster: &Cluster,
     target: &BackupTarget,
@@ -45,6 +64,7 @@ fn store(
     tokio::runtime::Handle::current().block_on(cluster.note_mount(&target.location, depth));
     let path = BackupLocation::CLUSTER_REPOSITORY;
     let mut repository = Repository::open_or_create(&place, path, &cluster.secret.backup_password(path), progress)?;
+    check_no_other_cluster(cluster, target, &repository)?;
     let ((state, writer), (images, image_writer)) = (io::pipe()?, io::pipe()?);
     let (store, blobs, runtime) = (cluster.store.clone(), cluster.blobs.clone(), tokio::runtime::Handle::current());
     let writing = std::thread::spawn(move || {

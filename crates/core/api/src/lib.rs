@@ -23,6 +23,9 @@ pub use loopback::is_loopback;
 /// Request header that identifies repeated POST, PUT and DELETE requests. The value is a UUID, one for each intended change.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
+/// Request header with the losses that a change may cause, separated by commas: `KIND:OBJECT`, or `KIND` for all objects.
+pub const ACCEPT_HEADER: &str = "ring-accept";
+
 /// Request header of the dashboard, with the value `1`. The cookie of a dashboard session counts only with this header.
 pub const DASHBOARD_HEADER: &str = "x-ring-dashboard";
 

@@ -1,6 +1,6 @@
 //! Error replies: `application/problem+json` as defined by RFC 9457.
 
-use ring_types::Violation;
+use ring_types::{Accepted, Consequence, Violation};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -37,6 +37,9 @@ pub struct Problem {
     /// Unreachable control nodes. Only with the code `cluster.no_quorum`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<String>,
+    /// The losses that the request would cause, and does not accept. Only with status 409.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub consequences: Vec<Consequence>,
 }
 
 impl Problem {
@@ -57,6 +60,15 @@ impl Problem {
         let count = violations.len();
         let detail = if count == 1 { "1 violation".to_owned() } else { format!("{count} violations") };
         Self { violations, ..Self::new(ErrorCode::RequestInvalid, detail) }
+    }
+
+    /// The refusal of a request that would cause these losses.
+    pub fn harmful(consequences: Vec<Consequence>) -> Self {
+        let names: Accepted = consequences.iter().map(Consequence::name).collect();
+        let plain =
+            Self::new(ErrorCode::ObjectConflict, "nothing was changed, because the request would lose data or protection");
+        Self { consequences, ..plain }
+            .with_hint(format!("if you intend this loss, add --accept {names} (REST: header Ring-Accept)"))
     }
 
     /// True if the error has this code.

@@ -6,11 +6,12 @@ use ring_state::{
     PlainCommand, Rebalance, Rekey, RekeyedValue, ReplaceDeployment, RunSchedule, SealedValue, TokenRotation, TokenUse,
     UserUpdate,
 };
+use ring_types::Accepted;
 
 message! {
     Entry => Entry { at, request, command }
     ApplyConfig => ApplyConfig { id, namespace, name, data, binary, labels }
-    ApplyDeployment => ApplyDeployment { id, spec, registry_password, volumes, rerun, repeat, confirms_retention, source }
+    ApplyDeployment => ApplyDeployment { id, spec, registry_password, volumes, rerun, repeat, confirms_retention, source, folder_nodes }
     ApplySecret => ApplySecret { id, namespace, name, sealed, key, digest, equal_to }
     CreateVolume => CreateVolume { id, namespace, name, driver, source, labels, node }
     ReplaceDeployment => Succession { id, successor, rollout_deadline }
@@ -26,7 +27,8 @@ message! {
     PlacementNote => PlacementNote { deployment, failure }
     Rebalance => Rebalance { moves, within }
     MigrationRequest => Relocation { instance, to }
-    AuditedCommand => AuditedCommand { note, command }
+    AuditedCommand => AuditedCommand { note, command, accepted }
+    Accepted => AcceptedLosses { names }
     NewCa => NewCa { certificate, key_sealed }
     CaConfirm => CaConfirm { rotation, phase, members, nodes }
     CaStep => CaStep { rotation, phase, force }
@@ -47,6 +49,7 @@ oneof! {
         records {
             Apply { namespaces, configs, secrets, deployments, force, rollout_deadline },
             DeleteDeployments { ids },
+            DeleteAnonymousVolumes { namespace, name },
             ScaleDeployment { id, replicas },
             PromoteDeployment { id },
             StopDeployment { id },

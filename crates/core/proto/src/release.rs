@@ -14,7 +14,7 @@ message! {
     }
     ReleaseMember => ReleaseMember { spec, registry_password, deployment, image_digest, finished, replicas_before }
     ConfigVersion => ConfigVersion { number, config }
-    Membership => Membership { release, configs, skipped_dependencies, runs_to_end, waited_until, secrets }
+    Membership => Membership { release, configs, skipped_dependencies, runs_to_end, waited_until, secrets, folder_nodes }
     ReleaseTarget => ReleaseTarget { namespace, name, if_release }
     ApplyRelease => ApplyRelease {
         target, on_failure, author, note, prune, namespaces, configs, deployments, force, rollout_deadline, secrets, files, watch,
@@ -22,7 +22,7 @@ message! {
     }
     RollbackRelease => RollbackRelease { target, to, author, note, prune, id_seed, rollout_deadline }
     AbortRelease => AbortRelease { target, author, id_seed }
-    EndRelease => EndRelease { release, status, message, id_seed, member }
+    EndRelease => EndRelease { release, status, message, id_seed, member, accepts_losses }
     ReleaseOutcome => ReleaseOutcome { number, created, deployments }
 }
 

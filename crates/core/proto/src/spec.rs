@@ -39,6 +39,7 @@ message! {
     Port => Port { published, target, host_ip, protocol }
     MountSpec => Volume {
         kind, source, destination, key, driver, permission, rollout_on_change, shared, per_replica, backup, mode, upload, create,
+        no_backup,
     }
     Resources => Resources { limits, requests }
     ResourceAmounts => ResourceAmounts { cpu, memory }

@@ -4,7 +4,7 @@ use ring_state::{
     AcceptedRetention, BackupCommand, BackupRecord, BackupTarget, Lineage, SnapshotPlan, Transfer, TransferCommand,
     TransferProgress, TransferWork, VolumeCopy,
 };
-use ring_types::{BackupLocation, BackupMode, BackupPolicy, BucketOptions, Retention, TransferPhase};
+use ring_types::{BackupLocation, BackupMode, BackupOrigin, BackupPolicy, BucketOptions, Retention, TransferPhase};
 
 message! {
     BackupPolicy => BackupPolicy { target, schedule, timezone, mode, command, max_pause, keep }
@@ -29,6 +29,7 @@ message! {
 
 enumeration! {
     BackupMode => BackupMode { Live, Pause, Dump }
+    BackupOrigin => BackupOrigin { Manual, Default }
     TransferPhase => TransferPhase { Queued, Copying, Stopping, Final, Succeeded, Failed }
 }
 
@@ -46,7 +47,7 @@ oneof! {
         records {
             Move { source, max_downtime },
             Import {},
-            Backup { policy, deployment, check_part },
+            Backup { policy, deployment, check_part, origin },
             Restore { target, origin, backup, runtime, origin_namespace, replaces },
             Adopt { copy, content, successor },
         }

@@ -2,9 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rustic_core::jiff::Timestamp;
+use rustic_core::jiff::{SignedDuration, Timestamp};
 
 use crate::snapshot::Backup;
+
+/// No period deletes a younger backup. Otherwise the first backup after a mistake would displace the last good one of the day.
+const YOUNG: SignedDuration = SignedDuration::from_hours(24);
 
 /// Each period keeps its newest backup, and periods without a backup do not count. Periods use UTC, and weeks start on Monday.
 /// All zero keeps everything.
@@ -41,6 +44,9 @@ impl Keep {
             return newest_first.collect();
         }
         let mut kept: BTreeSet<_> = newest_first.clone().take(self.last as usize).collect();
+        if let Some(newest) = times.last().filter(|_| periods.iter().any(|period| period.0 > 0)) {
+            kept.extend(newest_first.clone().take_while(|at| newest.duration_since(times[*at]) < YOUNG));
+        }
         for (count, format) in periods {
             let mut seen = BTreeSet::new();
             kept.extend(
@@ -55,18 +61,29 @@ impl Keep {
 mod tests {
     use super::*;
 
+    fn kept(keep: Keep, times: &[&str]) -> Vec<usize> {
+        keep.select(&times.iter().map(|time| time.parse().unwrap()).collect::<Vec<_>>()).into_iter().collect()
+    }
+
     #[test]
     fn each_period_keeps_its_newest_backup() {
         let times = ["2025-12-28T23:00Z", "2025-12-31T10:00Z", "2026-01-01T09:00Z", "2026-01-01T10:00Z", "2026-01-01T10:30Z"];
-        let (times, none) = (times.map(|time| time.parse().unwrap()), Keep::default());
+        let (times, none) = ([&times[..], &["2026-01-03T00:00Z"]].concat(), Keep::default());
         for (keep, expected) in [
-            (none, &[0, 1, 2, 3, 4][..]),
-            (Keep { hourly: 2, ..none }, &[2, 4]),
-            (Keep { daily: 9, ..none }, &[0, 1, 4]),
-            (Keep { weekly: 2, ..none }, &[0, 4]),
-            (Keep { last: 2, monthly: 9, ..none }, &[1, 3, 4]),
+            (none, &[0, 1, 2, 3, 4, 5][..]),
+            (Keep { hourly: 3, ..none }, &[2, 4, 5]),
+            (Keep { daily: 9, ..none }, &[0, 1, 4, 5]),
+            (Keep { weekly: 2, ..none }, &[0, 5]),
+            (Keep { last: 2, monthly: 9, ..none }, &[1, 4, 5]),
         ] {
-            assert_eq!(Vec::from_iter(keep.select(&times)), expected, "{keep:?}");
+            assert_eq!(kept(keep, &times), expected, "{keep:?}");
         }
+    }
+
+    #[test]
+    fn periods_keep_all_backups_of_the_last_day() {
+        let times = ["2026-01-01T02:30Z", "2026-01-01T10:30Z", "2026-01-01T10:31Z", "2026-01-02T02:30Z", "2026-01-02T10:30Z"];
+        assert_eq!(kept(Keep { daily: 1, ..Keep::default() }, &times), [2, 3, 4]);
+        assert_eq!(kept(Keep { last: 1, ..Keep::default() }, &times), [4]);
     }
 }

@@ -22,6 +22,7 @@ mod ingress;
 mod instances;
 mod job_images;
 mod keys;
+mod left_volumes;
 mod lineage;
 mod migration;
 mod mount_rules;
@@ -55,6 +56,7 @@ use std::sync::Arc;
 use ring_types::{DeploymentId, InstanceId, NodeId, RequestId, Revision, Timestamp};
 
 use crate::commands::properties::Rejection;
+use crate::consequences::check_consequences;
 use crate::{
     AppliedEntry, AuditRecord, Clock, Command, Entry, Event, EventKind, EventLevel, Instance, PastRequest, PlainId, Refusal,
     RefusalReason, Reply, Row, RowKey, State, limits,
@@ -76,11 +78,13 @@ impl State {
         let command = entry.command.without_audit();
         let properties = command.properties();
         // While this copy exists, each change copies the parts that it touches. So frequent commands do without it.
-        let before = (properties.rejection == Rejection::Anytime).then(|| self.clone());
+        let accepted = if let Command::Audited(audited) = &entry.command { audited.accepted.as_ref() } else { None };
+        let before = (properties.rejection == Rejection::Anytime || accepted.is_some()).then(|| self.clone());
         let mut tx = Tx::begin(self, index, entry.at);
         let mut result = tx.run(command);
         if let (Ok(_), Some(before)) = (&result, &before) {
-            result = tx.check_paused_nodes(command, before).and(result);
+            let is_harmless = || accepted.map_or(Ok(()), |accepted| check_consequences(before, tx.state, accepted));
+            result = tx.check_paused_nodes(command, before).and_then(|()| is_harmless()).and(result);
         }
         let reply = match result {
             Ok(reply) => {
@@ -148,6 +152,7 @@ impl<'a> Tx<'a> {
             Command::RunSchedule(request) => self.run_schedule(request),
             Command::SuspendSchedule { id, suspended } => self.suspend_schedule(*id, *suspended),
             Command::DeleteDeployments { ids } => self.delete_deployments(ids),
+            Command::DeleteAnonymousVolumes { namespace, name } => self.delete_anonymous_volumes(namespace, name),
             Command::Prune { namespace, all } => self.prune(namespace, *all),
             Command::CreateNamespace { name } => self.create_namespace(name),
             Command::DeleteNamespace { name } => self.delete_namespace_with_images(name),

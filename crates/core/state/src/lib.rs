@@ -8,6 +8,7 @@
 mod apply;
 mod cluster;
 mod commands;
+mod consequences;
 mod data;
 mod ingress;
 mod network;
@@ -32,6 +33,7 @@ pub use commands::command::{ApplyConfig, ApplyDeployment, Bootstrap, Command, En
 pub use commands::refusal::{Explanation, Refusal, RefusalCode, RefusalReason};
 pub use commands::reply::{AppliedEntry, ClaimOutcome, DeploymentChange, DeploymentOutcome, Reply};
 pub use commands::report::InstanceReport;
+pub use consequences::consequences;
 pub use data::backup::{BackupCommand, BackupRecord, BackupTarget, SnapshotPlan};
 pub use data::backup_retention::AcceptedRetention;
 pub use data::lineage::Lineage;
@@ -179,7 +181,8 @@ pub mod limits {
     pub const UNFINISHED_RUNS: usize = 100;
     /// Shortest retention of finished jobs, so that a waiting client can read the result.
     pub const MIN_JOB_RETENTION: ring_types::Span = ring_types::Span::seconds(60);
-    /// Slots of deleted workers whose node is remembered, in case they are applied again. The oldest is deleted first.
+    /// Slots of deleted workers whose node is remembered, in case they are applied again. The oldest is deleted first. Those with
+    /// anonymous volumes do not count, because their hosts would delete the data.
     pub const HOMES_OF_DELETED_WORKERS: usize = 10_000;
     /// Nodes with failed starts that a deployment remembers. The oldest is deleted first.
     pub const FAILED_NODES_PER_DEPLOYMENT: usize = 16;

@@ -91,6 +91,13 @@ impl State {
         self.meta.as_ref()
     }
 
+    /// The time at which the cluster was created or restored. The state knows nothing about other clusters before it.
+    pub fn began_at(&self) -> Timestamp {
+        let Some(meta) = self.meta() else { return self.clock() };
+        let own = self.members().filter(|member| member.id >= meta.first_member);
+        own.map(|member| member.joined_at).min().unwrap_or(meta.created_at)
+    }
+
     /// Time of the latest log entry.
     pub fn clock(&self) -> Timestamp {
         self.clock.now

@@ -66,6 +66,7 @@ fn only_force_deletes_an_object_in_use() {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,

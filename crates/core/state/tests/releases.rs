@@ -41,6 +41,7 @@ fn mounting(mut spec: Specification, kind: VolumeKind, source: &str) -> Specific
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,
@@ -143,7 +144,17 @@ impl World {
 
     fn fail_release(&mut self, number: u64) -> Reply {
         let (status, message, id_seed) = (ReleaseStatus::Failed, "it broke".to_owned(), Some(self.fresh_id(0)));
-        self.run(ReleaseCommand::End(EndRelease { release: key(number), status, message, id_seed, member: None }).into())
+        self.run(
+            ReleaseCommand::End(EndRelease {
+                release: key(number),
+                status,
+                message,
+                id_seed,
+                member: None,
+                accepts_losses: false,
+            })
+            .into(),
+        )
     }
 
     fn forget_deleted(&mut self) {

@@ -26,6 +26,7 @@ fn mount(source: &str, driver: VolumeDriver) -> ring_types::MountSpec {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,

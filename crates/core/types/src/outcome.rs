@@ -1,5 +1,6 @@
 //! What becomes of instances and deployments.
 
+pub(crate) mod consequence;
 pub(crate) mod exit;
 pub(crate) mod health;
 pub(crate) mod interruption;

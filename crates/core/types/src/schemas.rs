@@ -8,9 +8,10 @@ use utoipa::{PartialSchema, ToSchema};
 
 use crate::ingress::RouteProtocol;
 use crate::{
-    BackupMode, CheckAction, Condition, Constraint, Cpu, DependencyCondition, DeploymentStatus, EnvValue, IndexStatus,
-    InstanceState, Kind, Memory, Name, NetworkMode, NodeStatus, OnNodeLoss, Overlap, Permission, Protocol, PullPolicy, Reason,
-    RuntimeKind, SecurityLevel, Span, Spread, StopCause, Timestamp, TransferKind, TransferPhase, VolumeDriver, VolumeKind,
+    BackupMode, CheckAction, Condition, ConsequenceKind, Constraint, Cpu, DependencyCondition, DeploymentStatus, EnvValue,
+    IndexStatus, InstanceState, Kind, Memory, Name, NetworkMode, NodeStatus, OnNodeLoss, Overlap, Permission, Protocol,
+    PullPolicy, Reason, RuntimeKind, SecurityLevel, Span, Spread, StopCause, Timestamp, TransferKind, TransferPhase,
+    VolumeDriver, VolumeKind,
 };
 
 fn text(description: &str) -> ObjectBuilder {
@@ -83,6 +84,7 @@ macro_rules! word_schemas {
 word_schemas!(
     CheckAction,
     Condition,
+    ConsequenceKind,
     DependencyCondition,
     DeploymentStatus,
     IndexStatus,

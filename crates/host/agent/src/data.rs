@@ -11,5 +11,5 @@ pub(crate) mod uploads;
 pub(crate) mod volumes;
 
 pub(crate) use folders::Folders;
-pub(crate) use new_folders::create_folders;
+pub(crate) use new_folders::{create_folders, find_folders};
 pub(crate) use storage::Storage;

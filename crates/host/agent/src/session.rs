@@ -194,6 +194,7 @@ impl Sessions {
         match first {
             Some(control_message::Message::Welcome(welcome)) => {
                 self.incarnation.accept(ClusterIncarnation(welcome.generation)).map_err(|reason| lost("rejected", reason))?;
+                self.context.storage.follow(self.incarnation.known);
                 let connector = Arc::clone(&self.config.connector);
                 Ok(OpenSession { inbound, outgoing, logs, welcome, connector })
             }

@@ -104,6 +104,7 @@ async fn container_options(driver: &dyn Runtime, dir: &Path) {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,

@@ -15,6 +15,7 @@ use super::apply::files::{Inputs, ManifestArgs};
 use super::apply::load::{self, MissingVariables, Needs};
 use super::apply::loaded::{FullName, LoadedManifest};
 use super::apply::project::check_namespace;
+use super::deployment::delete::{delete_left_volumes, kept_data_note};
 use super::namespaced::collect_failures;
 use super::poll::poll;
 use super::stop_order;
@@ -29,6 +30,9 @@ use crate::text::first_names;
 pub(crate) struct DeleteArgs {
     #[command(flatten)]
     manifests: ManifestArgs,
+    /// Also delete the anonymous volumes of the deployments; named volumes stay
+    #[arg(long)]
+    delete_data: bool,
 }
 
 struct Objects {
@@ -76,7 +80,7 @@ impl Objects {
 
 /// Deletes deployments, then configs and secrets, then namespaces, because the later ones are in use by the earlier ones. A
 /// failure does not stop the other deletions.
-pub(crate) async fn run(context: &Context, DeleteArgs { manifests: args }: DeleteArgs) -> Result<Reply, CliError> {
+pub(crate) async fn run(context: &Context, DeleteArgs { manifests: args, delete_data }: DeleteArgs) -> Result<Reply, CliError> {
     // An empty variable in a script must not select the project of the current directory.
     if args.names_no_file() {
         return Err(CliError::Usage("ring delete needs a FILE or a directory: for this project, write ring delete .".to_owned()));
@@ -94,7 +98,10 @@ pub(crate) async fn run(context: &Context, DeleteArgs { manifests: args }: Delet
         }
     };
     let (client, Objects { deployments, configs, secrets, namespaces, has_volumes }) = (context.client()?, objects);
-    let mut failures = delete_deployments(&client, &deployments, is_project).await?;
+    let mut failures = delete_deployments(&client, &deployments, is_project, delete_data).await?;
+    for FullName { namespace, name } in deployments.iter().filter(|_| delete_data && failures.is_empty()) {
+        delete_left_volumes(&client, namespace, name).await?;
+    }
     failures.extend(delete_named::<Config>(&client, &configs, is_project).await?);
     failures.extend(delete_named::<Secret>(&client, &secrets, is_project).await?);
     failures.extend(delete_namespaces(&client, &namespaces).await?);
@@ -131,13 +138,25 @@ fn report(object: &str, deleted: Result<(), CliError>) -> Result<Option<CliError
     }
 }
 
-async fn delete_deployments(client: &Client, names: &[FullName], is_project: bool) -> Result<Vec<CliError>, CliError> {
+async fn delete_deployments(
+    client: &Client,
+    names: &[FullName],
+    is_project: bool,
+    delete_data: bool,
+) -> Result<Vec<CliError>, CliError> {
     let namespaces: BTreeSet<_> = names.iter().map(|name| name.namespace.to_string()).collect();
     if namespaces.is_empty() {
         return Ok(Vec::new());
     }
     let query = DeploymentQuery { namespaces: namespaces.into_iter().collect(), ..Default::default() };
     let existing = client.deployments(&query).await?;
+    let mut notes = BTreeSet::new();
+    for worker in existing.iter().filter(|one| !delete_data && names.iter().any(|name| name.is(&one.namespace, &one.name))) {
+        notes.extend(kept_data_note(client, worker).await);
+    }
+    for note in &notes {
+        print_note(note);
+    }
     if !is_project {
         return delete_group(client, names, &existing).await;
     }
@@ -230,6 +249,11 @@ async fn delete_namespaces(client: &Client, names: &[Name]) -> Result<Vec<CliErr
         )
         .await?;
         match client.delete_namespace(name).await {
+            Err(ClientError::Problem(problem)) if !problem.consequences.is_empty() => {
+                print_note(&format!(
+                    "namespace {name} stays, because it has anonymous volumes; to delete them, add --delete-data"
+                ));
+            }
             Err(ClientError::Problem(problem)) if problem.is(ErrorCode::ObjectConflict) => {
                 print_note(&format!("namespace {name} stays: {}", problem.detail));
             }

@@ -45,7 +45,6 @@ pub(crate) async fn run(context: &Context, args: DiffArgs) -> Result<Reply, CliE
     if let Some(project) = &loaded.project {
         project::check_namespace(context, &client, project).await?;
     }
-    super::apply::missing_files::check(&client, &loaded, true).await?;
     prepare::for_plan(&client, &mut loaded, &options, Builds::Run).await?;
     let mut plan = release::plan(&client, &loaded, &options).await?;
     let changes_release =

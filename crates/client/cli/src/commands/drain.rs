@@ -6,7 +6,7 @@ use std::time::Instant;
 use clap::Args;
 use ring_api::client::Client;
 use ring_api::model::{DrainRequest, Node, NodeData, NodeDetails, NodePatch};
-use ring_types::{NodeStatus, Span};
+use ring_types::{ConsequenceKind, NodeStatus, Span};
 
 use super::drain_volumes::move_all;
 use super::node_info::{find, problem_lines};
@@ -60,6 +60,12 @@ pub(crate) async fn run(client: &Client, args: Drain) -> Result<Reply, CliError>
     for line in obstacles(&details, deadline) {
         print_warning(&line);
     }
+    // The obstacles have named the instances that stop.
+    details
+        .consequences
+        .iter()
+        .filter(|one| one.kind != ConsequenceKind::Downtime)
+        .for_each(|one| print_warning(&one.to_string()));
     let node = details.node;
     if args.detach {
         return Ok(Reply::line(format!("draining node {}: {}", node.name, remaining_instances(&node))));

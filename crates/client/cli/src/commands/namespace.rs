@@ -7,7 +7,7 @@ use std::io::IsTerminal;
 use clap::{Args, Subcommand};
 use ring_api::client::{Client, ClientError};
 use ring_api::model::{JobRetention, Namespace, PruneReply};
-use ring_types::{SecurityLevel, Span};
+use ring_types::{ConsequenceKind, SecurityLevel, Span};
 
 use super::audit::AuditArgs;
 use super::resource::StopTimeout;
@@ -149,6 +149,7 @@ pub(crate) async fn run(context: &Context, command: NamespaceCommand) -> Result<
                 return Ok(Reply::default().note("nothing was deleted").exit(1));
             }
             args.stopping.wait(&client, &format!("namespace {}", args.name), &args.name, |_| true).await?;
+            let client = client.accepting(args.all.then(|| ConsequenceKind::DataDeleted.into()));
             let mut deleted = client.delete_namespace(&args.name).await;
             if let Err(ClientError::Problem(problem)) = &mut deleted
                 && problem.status == 409

@@ -7,12 +7,14 @@ use ring_api::model::{
     AppliedRelease, ApplyOutcome, FieldChange, Manner, NOT_SHOWN, PlanReply, PlannedConfig, PlannedDeployment, PlannedInstance,
     ReleaseChange, ReleaseEffect,
 };
+use ring_types::Consequence;
 use serde::Serialize;
 use serde_json::Value;
 
 use crate::amounts::{exact_memory, is_memory_field};
 use crate::error::CliError;
 use crate::format::Format;
+use crate::losses::planned_line;
 use crate::output::{ObjectView, TerminalInfo, View};
 use crate::passwords::hide_in_field;
 
@@ -83,6 +85,10 @@ impl DiffStyle {
         self.paint(text, Style::new().red())
     }
 
+    fn consequence(self, one: &Consequence) -> String {
+        self.paint(&planned_line(one), if one.harmful { Style::new().red().bold() } else { Style::new().yellow() })
+    }
+
     fn title(self, outcome: ApplyOutcome, text: &str) -> String {
         let (sign, style) = match outcome {
             ApplyOutcome::Created => ("+", Style::new().green().bold()),
@@ -109,6 +115,7 @@ fn plan_lines(plan: &PlanReply, style: DiffStyle) -> Vec<String> {
             lines.push(style.title(ApplyOutcome::Created, &format!("release {number} of {namespace}/{name} created")));
         }
     }
+    lines.extend(plan.consequences.iter().map(|one| style.consequence(one)));
     lines
 }
 

@@ -1,6 +1,6 @@
 //! `ring token`: API tokens.
 
-use std::io::{self, BufRead, IsTerminal};
+use std::io::{self, IsTerminal};
 
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
@@ -140,9 +140,7 @@ pub(super) fn confirm(question: &str) -> Result<bool, CliError> {
         return Err(CliError::Usage(format!("{question} confirm with --yes")));
     }
     print_note(&format!("{question} [y/N]"));
-    let mut answer = String::new();
-    io::stdin().lock().read_line(&mut answer).map_err(|error| CliError::Input("the terminal", error))?;
-    Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
+    crate::terminal::read_answer().map_err(|error| CliError::Input("the terminal", error))
 }
 
 #[cfg(test)]

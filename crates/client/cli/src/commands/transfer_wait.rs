@@ -3,13 +3,15 @@
 use std::time::Instant;
 
 use clap::Args;
-use ring_api::client::Client;
+use ring_api::client::{Client, ClientError};
+use ring_api::errors::ErrorCode;
 use ring_api::model::Transfer;
 use ring_types::{Span, TransferKind, TransferPhase};
 
 use super::poll::poll;
 use crate::amounts::format_size;
 use crate::error::{CliError, Exit};
+use crate::losses::planned_line;
 use crate::output::{ProgressDisplay, Reply, Row, TransferProgress, print_data, print_note, print_warning};
 use crate::rows::{short_backup_id, transfer_subject};
 use crate::time::{format_duration, parse_duration};
@@ -33,9 +35,37 @@ impl WaitArgs {
         Self { timeout: time_left(self.timeout, begin), ..self }
     }
 
+    /// Starts a transfer after the running backups of its namespace, if one of them is in the way. Schedules start them at any time.
+    pub(super) async fn start_after_backups(
+        self,
+        client: &Client,
+        namespace: &str,
+        start: impl AsyncFn() -> Result<Transfer, ClientError>,
+    ) -> Result<Reply, CliError> {
+        let (begin, mut has_retried) = (Instant::now(), false);
+        loop {
+            let conflict = match start().await {
+                Err(error) if error.is(ErrorCode::ObjectConflict) && !self.detach => error,
+                started => return self.since(begin).follow(client, started?).await,
+            };
+            let all = client.transfers(Some(namespace)).await?;
+            match all.into_iter().find(|one| one.kind == TransferKind::Backup && one.phase.is_open()) {
+                Some(backup) => {
+                    print_note(&format!("waiting for the running backup of {}", transfer_subject(&backup)));
+                    wait_for_end(client, backup, time_left(self.timeout, begin)).await?;
+                }
+                // The backup can have ended since the refusal.
+                None if !has_retried => has_retried = true,
+                None => return Err(conflict.into()),
+            }
+        }
+    }
+
     /// Prints the result of a transfer, or only its start with `--detach`.
     pub(super) async fn follow(self, client: &Client, transfer: Transfer) -> Result<Reply, CliError> {
         transfer.warnings.iter().for_each(|text| print_warning(text));
+        // The result names the replaced data, with the way back.
+        transfer.consequences.iter().filter(|one| !one.harmful).for_each(|one| print_note(&planned_line(one)));
         if self.detach && transfer.phase.is_open() {
             print_data(&format!("{} of {} started (id {})", transfer.kind, transfer_subject(&transfer), transfer.id))?;
             return Ok(Reply::default().note(next_steps(&transfer)));

@@ -12,9 +12,16 @@ pub(crate) fn short_backup_id(id: &str) -> &str {
 }
 
 impl Row for Backup {
-    const COLUMNS: &'static [(&'static str, bool)] =
-        &[("Id", false), ("Created", false), ("Target", false), ("Mode", false), ("Size", false), ("Data", false)];
-    const OMIT_EMPTY: &'static [&'static str] = &["Data"];
+    const COLUMNS: &'static [(&'static str, bool)] = &[
+        ("Id", false),
+        ("Created", false),
+        ("Target", false),
+        ("Mode", false),
+        ("Size", false),
+        ("Expires", false),
+        ("Data", false),
+    ];
+    const OMIT_EMPTY: &'static [&'static str] = &["Expires", "Data"];
 
     fn cells(&self) -> Vec<Cell> {
         vec![
@@ -23,6 +30,7 @@ impl Row for Backup {
             self.target.as_str().into(),
             self.mode.map_or("", BackupMode::as_str).into(),
             format_bytes(self.size_bytes).into(),
+            if self.manual { "never" } else { "" }.into(),
             if self.doubtful {
                 Cell::status("doubtful")
             } else if self.earlier {

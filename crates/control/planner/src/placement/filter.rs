@@ -26,6 +26,7 @@ impl Placer<'_> {
             .or_else(|| node.has_other_format().then_some(RejectionReason::OtherFormat))
             .or_else(|| runtime_missing(node, spec))
             .or_else(|| violated_rule(node, spec))
+            .or_else(|| self.lacks_folders(node, deployment))
             .or_else(|| self.other_platform(node, deployment))
             .or_else(|| self.ingress_port(node, spec))
             .or_else(|| self.volume_elsewhere(node.id, deployment).filter(|_| !self.moves_data))
@@ -51,6 +52,13 @@ impl Placer<'_> {
         let usage = Some(self.with_kept(node, usage, deployment)).filter(|all| *all != usage)?;
         let lack = insufficient_capacity(node, usage, &deployment.spec).or_else(|| self.node_limit(node, usage, deployment));
         lack.map(|_| RejectionReason::Kept)
+    }
+
+    fn lacks_folders(&self, node: &Node, deployment: &Deployment) -> Option<RejectionReason> {
+        let holders: Vec<_> = self.state.folder_nodes(deployment).collect();
+        let first = holders.first().filter(|_| holders.iter().all(|holder| holder.id != node.id))?;
+        let folders = deployment.spec.placing_folders().collect::<Vec<_>>().join(", ");
+        Some(RejectionReason::Constraint(format!("host folder {folders} (node {} has it)", first.name)))
     }
 
     fn other_platform(&self, node: &Node, deployment: &Deployment) -> Option<RejectionReason> {
@@ -91,11 +99,12 @@ impl Placer<'_> {
         Some(RejectionReason::Volume { volume: volume.name.to_string(), node: holder })
     }
 
-    /// Rejects a node with disk pressure, unless the deployment has data or a slot there and so has no other choice.
+    /// Rejects a node with disk pressure, unless the deployment has data, its address or a slot there and so has no other choice.
     fn disk_full(&self, node: &Node, deployment: &Deployment) -> Option<RejectionReason> {
         let slots = if self.state.has_slot_data(deployment) { deployment.desired_replicas().max(1) } else { 1 };
         let has_data = || (0..slots).any(|slot| self.state.data_node(deployment, slot) == Some(node.id));
-        (node.info.disk_pressure && !deployment.spec.every_node && !has_data()).then_some(RejectionReason::Disk)
+        let has_address = || self.state.address_node(deployment) == Some(node.id);
+        (node.info.disk_pressure && !deployment.spec.every_node && !has_data() && !has_address()).then_some(RejectionReason::Disk)
     }
 
     fn other_writer(&self, node: NodeId, deployment: &Deployment) -> Option<RejectionReason> {

@@ -7,10 +7,8 @@ use ring_state::{Deployment, Instance, RejectedNodes, RejectionReason};
 use ring_types::{NodeId, NodeStatus};
 
 use super::rejections::RejectionCounts;
-use super::{Group, InstanceCounts, NoFeasibleNode, Placer, score};
-
-/// A single replica leaves the node of its published ports after this number of failed starts there.
-const FAILURES_BEFORE_MOVE: u32 = 3;
+use super::{Group, InstanceCounts, NoFeasibleNode, Placer};
+use crate::transfers::has_runtime;
 
 /// The only node for a slot.
 #[derive(Clone)]
@@ -46,7 +44,7 @@ impl<'a> Placer<'a> {
         }
         Some(Ok(match state.home_node(deployment, slot).or(data.filter(|_| spec.has_replica_volumes())) {
             Some(node) => Home { node, reason: (!spec.every_node).then(|| self.data_reason(slot, node)) },
-            None => Home { node: self.address_node(deployment)?, reason: None },
+            None => self.address_home(deployment)?,
         }))
     }
 
@@ -80,25 +78,20 @@ impl<'a> Placer<'a> {
         self.home.as_ref().is_none_or(|home| home.as_ref().is_ok_and(|home| home.node == node))
     }
 
-    /// Returns the node of the published ports, if only instances of the same name can keep the deployment from running there.
-    fn address_node(&mut self, deployment: &Deployment) -> Option<NodeId> {
-        let state = self.state;
-        let node = state.address_node(deployment)?;
-        if score::recent_failures(state, deployment).any(|failed| failed.node == node && failed.count >= FAILURES_BEFORE_MOVE) {
+    /// The node of the published ports. The replica leaves it only if it is lost, or if a user has excluded it.
+    fn address_home(&self, deployment: &Deployment) -> Option<Home> {
+        let (node, spec) = (self.state.node(self.state.address_node(deployment)?)?, &deployment.spec);
+        // A rebooting host returns with its address.
+        let is_cordoned = !node.schedulable && node.drain.is_none_or(|drain| !drain.shutdown);
+        let lacks_runtime = !has_runtime(node, spec.runtime) && node.outage(spec.runtime).is_none_or(|outage| outage.lost);
+        if node.status == NodeStatus::Lost || is_cordoned || lacks_runtime || node.is_excluded(spec) {
             return None;
         }
-        // A rebooting host returns with its address, so the replica waits until the node is lost.
-        if state.node(node).is_some_and(|on| on.drain.is_some_and(|drain| drain.shutdown) && on.status != NodeStatus::Lost) {
-            return Some(node);
-        }
-        let versions = state.deployments_named(&deployment.spec.namespace, &deployment.spec.name);
-        let own: Vec<&Instance> = versions.flat_map(|version| state.instances_of(version.id)).map(AsRef::as_ref).collect();
-        // An instance that this plan has created for another version holds the port too.
-        let is_taken_by_version = state
-            .deployments_named(&deployment.spec.namespace, &deployment.spec.name)
-            .any(|version| self.created.contains_key(&(version.id, node)));
-        let accepts = |placer: &mut Self| placer.accepts(node, deployment, &InstanceCounts::default());
-        (is_taken_by_version || self.without_instances(&own, accepts)).then_some(node)
+        let port = spec.ports.first()?.published;
+        let rule = format!("node {} (clients expect port {port} there; placement.nodes moves it)", node.name);
+        let others = self.state.node_count().saturating_sub(1) as u32;
+        let reason = (others > 0).then_some(RejectedNodes { reason: RejectionReason::Constraint(rule), nodes: others });
+        Some(Home { node: node.id, reason })
     }
 
     pub(super) fn place_at_home(

@@ -33,7 +33,14 @@ pub fn plan_releases(state: &State, when: PlanTime, ids: &mut dyn IdSource) -> V
 fn fail(release: &Release, (member, message): (&Name, String), ids: &mut dyn IdSource) -> ReleaseCommand {
     let member = Some(member.clone());
     let id_seed = Some(ids.deployment());
-    ReleaseCommand::End(EndRelease { release: release.key(), status: ReleaseStatus::Failed, message, id_seed, member })
+    ReleaseCommand::End(EndRelease {
+        release: release.key(),
+        status: ReleaseStatus::Failed,
+        message,
+        id_seed,
+        member,
+        accepts_losses: false,
+    })
 }
 
 fn watch_release(state: &State, release: &Release, when: PlanTime, ids: &mut dyn IdSource) -> Option<ReleaseCommand> {
@@ -88,6 +95,7 @@ fn plan_release(state: &State, release: &Release, when: PlanTime, ids: &mut dyn 
                     message,
                     id_seed: None,
                     member: None,
+                    accepts_losses: false,
                 }));
             }
             Progress::Failed(message) => failure = failure.or(Some((name, message))),

@@ -45,6 +45,22 @@ fn world() -> World {
     world
 }
 
+#[test]
+fn the_first_target_protects_the_cluster_and_each_volume_without_an_own_choice() {
+    let mut spec = single(&["data", "cache"]);
+    spec.volumes[1].no_backup = true;
+    let mut world = World::running(spec, 1);
+    let is_due = |world: &World, volume: &str| {
+        Backups::of_volume(&world.state, &world.named_volume(volume))
+            .is_some_and(|one| one.is_due(world.now + Span::seconds(60 * MINUTE)))
+    };
+    assert!(!is_due(&world, "data"));
+    world.attempt(put_target("/a")).unwrap();
+    assert_eq!([is_due(&world, "data"), is_due(&world, "cache")], [true, false]);
+    let target = world.state.default_backup_target().unwrap();
+    assert!(target.snapshot_plan.is_some() && target.snapshot_requested.is_some());
+}
+
 /// Whether a backup is due and late after some seconds, and the problem.
 fn status(world: &World, seconds: u64) -> (bool, bool, String) {
     let (volume, now) = (world.named_volume("data-1"), world.now + Span::seconds(seconds));
@@ -53,7 +69,7 @@ fn status(world: &World, seconds: u64) -> (bool, bool, String) {
 }
 
 fn start(world: &mut World, policy: BackupPolicy) -> Result<TransferId, String> {
-    let work = backup_work(&world.state, &world.named_volume("data-1"), policy, world.now);
+    let work = backup_work(&world.state, &world.named_volume("data-1"), (policy, None), world.now);
     let id = world.start_transfer("data-1", world.holder("data-1"), work)?;
     world.enter(id, Copying).map(|()| id)
 }
@@ -201,7 +217,7 @@ fn stalled_backups_leave_their_places_only_to_other_namespaces() {
     world.run_for(15);
     let queue = |world: &mut World, namespace: &str, volume: &str| {
         let (id, node) = (TransferId(world.new_uuid()), world.holder("a"));
-        let work = TransferWork::Backup { policy: policy(), deployment: String::new(), check_part: 0 };
+        let work = TransferWork::Backup { policy: policy(), deployment: String::new(), check_part: 0, origin: None };
         world.attempt(TransferCommand::Start { id, namespace: name(namespace), name: name(volume), node, work }).unwrap();
         id
     };

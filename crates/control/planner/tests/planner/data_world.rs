@@ -22,6 +22,7 @@ pub(crate) fn mount(kind: VolumeKind, source: &str) -> MountSpec {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,

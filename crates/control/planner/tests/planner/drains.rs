@@ -240,6 +240,7 @@ fn a_volume_without_a_name_belongs_to_one_instance() {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,

@@ -14,6 +14,7 @@ mod canaries;
 mod capacity;
 mod completion;
 mod concurrency;
+mod consequences;
 mod corrections;
 mod data;
 mod data_world;

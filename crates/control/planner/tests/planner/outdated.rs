@@ -20,6 +20,7 @@ fn mounts(rollout_on_change: bool) -> Specification {
         rollout_on_change,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,

@@ -162,6 +162,7 @@ fn ineligible_instances_do_not_migrate() {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,

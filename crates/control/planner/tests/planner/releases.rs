@@ -161,6 +161,26 @@ fn a_release_waits_for_a_long_job_and_then_for_all_instances() {
 }
 
 #[test]
+fn an_automatic_rollback_leaves_a_database_on_its_new_volume() {
+    let database = |source: &str| {
+        let volume = MountSpec { destination: "/data".into(), ..crate::data_world::mount(VolumeKind::Volume, source) };
+        Specification { volumes: vec![volume], ..gated("db", 1, "1") }
+    };
+    let mut world = cluster();
+    for (source, image) in [("old", "1"), ("new", BAD)] {
+        let mut request =
+            ApplyRelease { on_failure: Rollback, ..manifest(&mut world, &[database(source), gated("web", 1, image)]) };
+        request.deployments[0].volumes.insert(source.to_owned(), ring_types::VolumeId(world.new_uuid()));
+        self::request(&mut world, ReleaseCommand::Apply(request));
+        run(&mut world, 160);
+    }
+    assert_eq!(statuses(&world), [Succeeded, Failed, Succeeded]);
+    assert_eq!(world.deployment(current(&world, "db")).spec.volumes[0].source, "new");
+    assert!(numbered(&world, 2).message.contains("leaves 'db' (data-hidden) as it is"), "{}", numbered(&world, 2).message);
+    assert_eq!(serving(&world, "web"), ["1"]);
+}
+
+#[test]
 fn a_first_release_fails_at_the_deadline_but_not_directly_after_an_election() {
     let mut world = cluster();
     release(&mut world, Rollback, &[gated("web", 1, BAD)]);
@@ -300,6 +320,7 @@ fn on_change_restarts_a_member_only_for_a_change_outside_the_release() {
         rollout_on_change: true,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,

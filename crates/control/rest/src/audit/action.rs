@@ -16,6 +16,7 @@ const ACTION_NAMES: &[(Method, &str, &str)] = &[
     (Method::POST, "/deployments", "deployment.apply"),
     (Method::POST, "/deployments/{id}/restart", "deployment.restart"),
     (Method::POST, "/deployments/{id}/rollback", "deployment.rollback"),
+    (Method::DELETE, "/anonymous-volumes/{namespace}/{name}", "deployment.delete_data"),
     (Method::POST, "/deployments/{id}/scale", "deployment.scale"),
     (Method::POST, "/deployments/{id}/stop", "deployment.stop"),
     (Method::POST, "/deployments/{id}/start", "deployment.start"),

@@ -1,5 +1,6 @@
 //! `POST /deployments`: applies a manifest completely, or rejects it with all violations.
 
+mod foresight;
 mod images;
 mod outdated;
 mod plan;
@@ -10,7 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use axum::extract::State as Shared;
-use futures::future::join_all;
 use ring_api::errors::ErrorCode;
 use ring_api::manifest::{DeploymentEntry, Manifest, ManifestError};
 use ring_api::model::{Applied, ApplyAnswer, ApplyOutcome, ApplyReply, ApplyRequest, WarningKind, Warnings};
@@ -25,10 +25,12 @@ use ring_types::{ConfigId, DeploymentId, Kind, Name, Span, Specification, Volume
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
+use self::foresight::Foresight;
 use self::release::ReleaseOptions;
+use super::outlook::in_order;
 use super::volumes::warnings as volume_warnings;
 use super::{
-    crowding, data_warnings, dependencies, feasibility, missing_references, removals, route_secrets, runtime_changes, stale_nodes,
+    crowding, data_warnings, dependencies, feasibility, missing_references, route_secrets, runtime_changes, stale_nodes,
 };
 use crate::App;
 use crate::auth::{self, Caller, Resource, Verb};
@@ -51,6 +53,7 @@ struct Flags<'a> {
     confirms_retention: bool,
     /// Labels of the manifest.
     repeat: &'a [String],
+    foresight: &'a Foresight,
 }
 
 /// Applies a manifest completely, or rejects it with all violations.
@@ -60,6 +63,8 @@ struct Flags<'a> {
             description = "Return the planned changes and placements without applying them"),
         ("rerun" = Option<bool>, Query, description = "Run finished jobs again"),
         ("repeat" = Option<Vec<String>>, Query, description = "Labels of unchanged deployments that get new instances"),
+        ("unset" = Option<Vec<String>>, Query,
+            description = "`LABEL:FIELD` of each field that was made with an unset variable. A change of its value is a loss"),
         ("file" = Option<Vec<String>>, Query, description = "With a release: the names of its files, for its history"),
         ("note" = Option<String>, Query, description = "With a release: a text for its history"),
         ("prune" = Option<bool>, Query, description = "With a release: delete the deployments that left it, after its success"),
@@ -84,7 +89,8 @@ async fn apply_deployments(
     // The permissions and the reply of a release depend on its history, and the local copy can still have a deleted image or
     // an older secret.
     let needs_current = release.is_some() || images::are_used(&manifest) || route_secrets::are_used(&manifest);
-    let needs_current = needs_current || !manifest.secret_values.is_empty();
+    let has_consequences = foresight::is_needed(&manifest, &view.state);
+    let needs_current = needs_current || has_consequences || !manifest.secret_values.is_empty();
     let view = if needs_current && !dry_run { StateView::current(&app).await? } else { view };
     check_permissions(&caller, &manifest, &view.state)?;
     release.iter().try_for_each(|release| release.check_permissions(&caller, &view.state))?;
@@ -95,24 +101,28 @@ async fn apply_deployments(
     // A client plans before it builds and uploads.
     images::check(&manifest, &view.state, |reference| !dry_run || reference.digest.is_none())?;
     let confirms_retention = caller.require(Verb::Write, Resource::Volumes).is_ok();
-    let flags = Flags { force, rerun, confirms_retention, repeat: &repeat };
-    let checks = manifest.deployments.iter().map(|one| volume_warnings::unused_backups(&app, &caller, &view.state, &one.spec));
-    for (warnings, entry) in join_all(checks.collect::<Vec<_>>()).await.into_iter().zip(&mut manifest.deployments) {
-        entry.warnings.extend(warnings);
-        entry.warnings.add(WarningKind::Resources, runtime_changes::raised_memory(&entry.spec));
-    }
+    let foresight =
+        Foresight::gather(&app, &caller, &view.state, &mut manifest, (&query::values(&query, "unset"), &values)).await;
+    let flags = Flags { force, rerun, confirms_retention, repeat: &repeat, foresight: &foresight };
     let is_partial = release.as_ref().is_some_and(|release| release.partial);
     let hide_omitted = |applied| release::without_omitted(applied, is_partial);
     let build =
         |state: &State| command((&app.secret, app.rollout_deadline), state, &request, (&manifest, release.as_ref()), flags);
     if dry_run {
         let command = build(&view.state)?;
+        let found = foresight.consequences.clone();
         // Placement of many instances takes long, so it must not block an async thread.
-        let planned = compute(move || plan::plan(&view.state, &manifest, &request, command));
+        let planned = compute(move || plan::plan(&view.state, &manifest, &request, (command, found)));
         let mut plan = planned.await.map_err(ApiError::internal)??;
         plan.reruns = rerun;
         plan.release = plan.release.map(hide_omitted);
         return Ok(Json(ApplyAnswer::Planned(plan)));
+    }
+    let expected = if has_consequences { view.state.consequences_of(build(&view.state)?, app.store.now()) } else { Vec::new() };
+    let consequences = in_order([expected, foresight.consequences.clone()].concat());
+    // The commit checks and records all that the state shows, but it cannot repeat the questions to hosts and targets.
+    if !foresight.consequences.is_empty() {
+        request.check(&view.state, &consequences)?;
     }
     let done = app.commit_sealed(&request, &view.state, build).await?;
     let (outcomes, released) = match &done.reply {
@@ -120,13 +130,10 @@ async fn apply_deployments(
         Reply::Release(outcome) => (&outcome.deployments, release.as_ref().map(|release| (&release.target, outcome))),
         other => return Err(ApiError::internal(format!("unexpected reply to an apply command: {other:?}"))),
     };
-    let mut details = reply(&manifest, outcomes, &with_values, done.revision.0);
+    let mut details = ApplyReply { consequences, ..reply(&manifest, outcomes, &with_values, done.revision.0) };
     details.secrets = secrets::results(&view.state, &values);
     details.reruns = rerun.then(|| repeated_jobs(&manifest, outcomes, &view.state));
-    let mounts = |entry: &DeploymentEntry| !entry.spec.volumes.is_empty() || has_anonymous_volumes(&view.state, &entry.spec);
-    let unblocks = |entry: &DeploymentEntry| !view.state.waiting_dependents(&entry.spec.namespace, &entry.spec.name).is_empty();
-    // Most requests need nothing from the new state, and do not wait until this control node has it.
-    if released.is_some() || !manifest.configs.is_empty() || manifest.deployments.iter().any(|one| mounts(one) || unblocks(one)) {
+    if reply_needs_new_state(&manifest, &view.state) {
         let after = app.wait_applied(&done).await?;
         details.outdated = outdated::outdated(&manifest, &after);
         add_data_warnings(&mut details.deployments, &manifest, (&view.state, &after));
@@ -138,9 +145,18 @@ async fn apply_deployments(
     Ok(Json(ApplyAnswer::Applied(details)))
 }
 
+/// Most requests need nothing from the new state, and do not wait until this control node has it.
+fn reply_needs_new_state(manifest: &Manifest, before: &State) -> bool {
+    let mounts = |entry: &DeploymentEntry| !entry.spec.volumes.is_empty() || has_anonymous_volumes(before, &entry.spec);
+    let unblocks = |entry: &DeploymentEntry| !before.waiting_dependents(&entry.spec.namespace, &entry.spec.name).is_empty();
+    manifest.release.is_some()
+        || !manifest.configs.is_empty()
+        || manifest.deployments.iter().any(|one| mounts(one) || unblocks(one))
+}
+
 fn add_data_warnings(applied: &mut [Applied], manifest: &Manifest, (before, after): (&State, &State)) {
     for (one, entry) in applied.iter_mut().zip(&manifest.deployments) {
-        one.warnings.extend(after.deployment(one.id).and_then(|new| data_warnings::discarded(before, new)));
+        one.warnings.extend(after.deployment(one.id).into_iter().flat_map(|new| data_warnings::requested_risks(before, new)));
         one.warnings.extend(volume_warnings::after_apply(
             after,
             &entry.spec,
@@ -256,7 +272,7 @@ fn deployments(
     (key, state): (&SecretKey, &State),
     request: &RequestContext,
     manifest: &Manifest,
-    Flags { rerun, repeat, confirms_retention, .. }: Flags<'_>,
+    Flags { rerun, repeat, confirms_retention, foresight, .. }: Flags<'_>,
 ) -> Result<Vec<ApplyDeployment>> {
     let one = |(i, entry): (usize, &DeploymentEntry)| {
         let password =
@@ -266,6 +282,7 @@ fn deployments(
             volumes: volumes(request, &entry.spec),
             rerun: rerun && entry.spec.kind == Kind::Job,
             repeat: repeat.contains(&entry.label),
+            folder_nodes: foresight.folder_nodes[i].clone(),
             confirms_retention: confirms_retention && entry.spec.volumes.iter().any(|mount| mount.backup.is_some()),
             ..ApplyDeployment::new(DeploymentId(request.derive_id(&format!("deployment/{i}")).0), Arc::new(entry.spec.clone()))
         })
@@ -296,7 +313,7 @@ fn reply(manifest: &Manifest, outcomes: &[DeploymentOutcome], state: &State, rev
 fn warnings(before: &State, manifest: &Manifest, entry: &DeploymentEntry, change: DeploymentChange) -> Warnings {
     let mut found = entry.warnings.clone();
     found.extend(missing_references::missing(entry, manifest, before));
-    found.add(WarningKind::Removal, removals::warnings(before, &entry.spec));
+    found.add(WarningKind::Resources, runtime_changes::raised_memory(&entry.spec));
     found.add(WarningKind::Placement, crowding::warning(before, &entry.spec));
     found.add(WarningKind::Placement, stale_nodes::warning(before, &entry.spec, change));
     found

@@ -139,7 +139,7 @@ async fn list_instances(
     Ok(Json(view::instances(&view.state, &found, max_ended)))
 }
 
-/// Deletes a deployment after its instances have stopped.
+/// Deletes a deployment after its instances have stopped. Its named volumes stay, and so do the anonymous ones of a worker.
 #[utoipa::path(delete, path = "/deployments/{id}", tag = "deployments", params(("id" = String, Path)),
     responses((status = 200, body = model::RevisionReply), (status = 404, body = ring_api::problem::Problem)))]
 async fn delete_deployment(

@@ -5,7 +5,7 @@ use ring_api::errors::ErrorCode;
 use ring_api::model::{DrainRequest, NodeDetails, NodePatch, ObjectReply, RevisionReply};
 use ring_api::query;
 use ring_state::{Command, NodeUpdate};
-use ring_types::{NodeId, Rule, Span};
+use ring_types::{Consequence, ConsequenceKind, Name, NodeId, Rule, Span};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -19,8 +19,6 @@ use crate::{App, view};
 /// Longest time for jobs on a drained node if the request contains no deadline.
 const DRAIN_DEADLINE: Span = Span::seconds(3600);
 const MAX_DRAIN_DEADLINE: Span = Span::seconds(30 * 24 * 3600);
-/// Highest number of volumes and slots in an error message.
-const MAX_LISTED_DATA: usize = 20;
 
 /// The routes of this file, grouped by path.
 pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
@@ -82,9 +80,19 @@ async fn update_node(
         until_return: false,
         shutdown: false,
     });
+    let mut consequences = if drain.is_some() { state.consequences_of(command.clone(), app.store.now()) } else { Vec::new() };
+    consequences.retain(|one| is_visible(&caller, one));
     let (done, state) = app.commit_and_read(&request, command).await?;
     let node = state.node(node).ok_or_else(|| ApiError::not_found(ErrorCode::NodeNotFound, node))?;
-    Ok(Json(ObjectReply { object: view::node_with_data(&state, node, &caller), revision: done.revision.0 }))
+    let mut object = view::node_with_data(&state, node, &caller);
+    object.consequences = consequences;
+    Ok(Json(ObjectReply { object, revision: done.revision.0 }))
+}
+
+/// The objects of a drain are deployments.
+fn is_visible(caller: &Caller, consequence: &Consequence) -> bool {
+    let namespace = consequence.object.split_once('/').and_then(|(namespace, _)| Name::new(namespace).ok());
+    namespace.is_some_and(|namespace| caller.may_access_namespace(&namespace))
 }
 
 fn deadline(drain: DrainRequest) -> Result<Span> {
@@ -106,34 +114,20 @@ async fn remove_node(
     Id(node): Id<NodeId>,
     Query(query): Query,
 ) -> Result<Json<RevisionReply>> {
-    if !query::flag(&query, "abandon_data")? {
-        let state = app.store.read().await?;
-        // A repeated request finds no node, and gets the reply of its first attempt.
-        if let Some(known) = state.node(node) {
-            require_no_data(&view::node_with_data(&state, known, &caller))?;
+    let abandons = query::flag(&query, "abandon_data")?;
+    let request = if abandons { request.accepting(ConsequenceKind::DataHidden) } else { request };
+    let state = app.store.read().await?;
+    let mut hint = "to continue without this data, add --abandon-data (REST: abandon_data=true)".to_owned();
+    // A repeated request finds no node, and gets the reply of its first attempt.
+    if let Some(details) = state.node(node).map(|known| view::node_with_data(&state, known, &caller)) {
+        // The refusal would name the data of other namespaces, and the removal would take it from them.
+        if details.data.len() < state.data_on(node).len() {
+            caller.require_all_namespaces()?;
         }
+        hint.extend(
+            details.control_node.map(|name| format!(". The host also stays a control node until: ring cluster remove {name}")),
+        );
     }
-    let done = app.commit(&request, Command::RemoveNode { node }).await?;
+    let done = app.commit(&request, Command::RemoveNode { node }).await.map_err(|error| error.hint_for_losses(&hint))?;
     Ok(Json(RevisionReply { revision: done.revision.0 }))
-}
-
-fn require_no_data(details: &NodeDetails) -> Result<()> {
-    if details.data.is_empty() {
-        return Ok(());
-    }
-    let name = &details.node.name;
-    let mut listed: Vec<_> = details.data.iter().take(MAX_LISTED_DATA).map(|data| data.description.clone()).collect();
-    if details.data.len() > listed.len() {
-        listed.push(format!("{} more, see `ring node inspect {name}`", details.data.len() - listed.len()));
-    }
-    let message = format!("node '{name}' was not removed, because it has the only copy of this data: {}", listed.join("; "));
-    let role = details
-        .control_node
-        .as_ref()
-        .map(|member| format!(". The host also stays a control node until: ring cluster remove {member}"));
-    let hint = format!(
-        "move or delete the data first; to continue without it, run: ring node remove {name} --abandon-data (REST: abandon_data=true){}",
-        role.unwrap_or_default()
-    );
-    Err(ApiError::new(ErrorCode::ObjectConflict, message).hint(&hint))
 }

@@ -139,11 +139,7 @@ fn missing_data(source: &Deployment, own: &Specification, with_data: bool) -> Ve
         format!("{path} is read-only and {content}, because the job does not mount '{data}'; for that, add --with-data")
     });
     let anonymous = anonymous_paths(source, own).map(|path| format!("{path} is a new volume, whose files end with the job"));
-    let is_taken = |mount: &&MountSpec| own.volumes.iter().any(|one| one.is_writable_data() && one.source == mount.source);
-    let taken = source.spec.volumes.iter().filter(|mount| mount.is_writable_data() && !mount.shared).filter(is_taken);
-    let taken = taken
-        .map(|mount| format!("the job writes to '{}' even while its deployment does; --with-data prevents that", mount.source));
-    omitted.chain(anonymous).chain(taken).collect()
+    omitted.chain(anonymous).collect()
 }
 
 fn release_of(state: &State, source: &Deployment) -> Option<u64> {

@@ -1,7 +1,7 @@
 //! `POST /deployments/{id}/restart` and `/rollback`: replace a deployment by a new version with the same name.
 
 use axum::extract::State as Shared;
-use ring_api::model::{Applied, ApplyOutcome, ApplyReply, WarningKind, Warnings};
+use ring_api::model::{Applied, ApplyOutcome, ApplyReply, WarningKind};
 use ring_state::{Command, DeploymentOutcome, ReplaceDeployment, Reply, State};
 use ring_types::{DeploymentId, RuntimeKind};
 use utoipa_axum::router::UtoipaMethodRouter;
@@ -9,8 +9,8 @@ use utoipa_axum::routes;
 
 use super::apply::apply_outcome;
 use super::deployments::check_access;
-use super::volumes::warnings::unused_backups;
-use super::{data_warnings, removals, stale_nodes};
+use super::outlook::Outlook;
+use super::{data_warnings, stale_nodes};
 use crate::App;
 use crate::auth::Caller;
 use crate::body::{Id, Json};
@@ -85,18 +85,18 @@ pub(super) async fn commit_deployments(
     request: &RequestContext,
     command: Command,
 ) -> Result<Json<ApplyReply>> {
-    let before = app.store.local_state();
+    let before = app.store.read().await?;
+    let mut outlook = Outlook::of_command(app, caller, &before, command.clone()).await;
+    request.check(&before, &outlook.consequences)?;
     let (done, state) = app.commit_and_read(request, command).await?;
     let Reply::Deployments(outcomes) = &done.reply else {
         return Err(ApiError::internal(format!("unexpected reply to a deployment command: {:?}", done.reply)));
     };
     let mut deployments = applied(&before, &state, outcomes);
-    for one in deployments.iter_mut().filter(|one| one.outcome != ApplyOutcome::Unchanged) {
-        if let Some(started) = state.deployment(one.id).filter(|found| !found.stopped) {
-            one.warnings.extend(unused_backups(app, caller, &before, &started.spec).await);
-        }
+    for one in &mut deployments {
+        one.warnings.extend(outlook.take_warnings(&one.name));
     }
-    Ok(Json(ApplyReply { deployments, revision: done.revision.0, ..ApplyReply::default() }))
+    Ok(Json(ApplyReply { deployments, revision: done.revision.0, consequences: outlook.consequences, ..ApplyReply::default() }))
 }
 
 /// The results of a command without a manifest. Deployments that no longer exist are omitted.
@@ -104,8 +104,7 @@ pub(super) fn applied(before: &State, after: &State, outcomes: &[DeploymentOutco
     let applied = outcomes.iter().filter_map(|outcome| {
         let deployment = after.deployment(outcome.id)?;
         let spec = &deployment.spec;
-        let mut warnings: Warnings = data_warnings::discarded(before, deployment).into_iter().collect();
-        warnings.add(WarningKind::Removal, removals::warnings(before, spec));
+        let mut warnings = data_warnings::requested_risks(before, deployment);
         warnings.add(WarningKind::Placement, stale_nodes::warning(before, spec, outcome.outcome));
         Some(Applied {
             label: spec.name.to_string(),

@@ -9,7 +9,7 @@ use utoipa_axum::routes;
 
 use super::deployments::find;
 use super::feasibility::too_few_nodes;
-use super::volumes::warnings::unused_backups;
+use super::volumes::new_volumes;
 use crate::auth::Caller;
 use crate::body::{Body, Id, Json};
 use crate::commit::RequestContext;
@@ -39,7 +39,9 @@ async fn scale_deployment(
     if spec.kind == Kind::Worker && spec.autoscale.is_none() && !spec.every_node && state.past_request(request.0).is_none() {
         let wanted = Specification { replicas, ..Specification::clone(&spec) };
         check(&app, &state, &wanted)?;
-        warnings = unused_backups(&app, &caller, &state, &wanted).await;
+        let found = new_volumes::check(&app, &caller, &state, &wanted).await;
+        request.check(&state, &found.consequences)?;
+        warnings = found.warnings;
     }
     let (done, state) = app.commit_and_read(&request, Command::ScaleDeployment { id, replicas }).await?;
     let scaled = find(&state, &caller, id)?;

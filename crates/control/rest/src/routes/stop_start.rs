@@ -1,9 +1,9 @@
 //! `POST /deployments/{id}/stop` and `/start`: stop a deployment without deleting it, and start it again.
 
 use axum::extract::State as Shared;
-use ring_api::model::{self, ApplyReply, WarningKind};
+use ring_api::model::{self, ApplyReply};
 use ring_state::Command;
-use ring_types::{DeploymentId, Rule, Violation};
+use ring_types::{ConsequenceKind, DeploymentId, Rule, Violation};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -41,7 +41,7 @@ async fn stop_deployment(
 
 /// Starts a stopped worker. With `empty`, slots of a worker or job that wait for their data start without it.
 ///
-/// The outcome is `scaled`, or `unchanged` if there was nothing to start. The warnings name the volumes that start empty.
+/// The outcome is `scaled`, or `unchanged` if there was nothing to start. The consequences name the data that it lacks.
 #[utoipa::path(post, path = "/deployments/{id}/start", tag = "deployments", request_body = model::StartDeployment,
     params(("id" = String, Path), ("idempotency-key" = Option<String>, Header)),
     responses((status = 200, body = ApplyReply), (status = 404, body = ring_api::problem::Problem),
@@ -70,11 +70,6 @@ async fn start_deployment(
     let (missing, intact) =
         if body.empty { warnings::find_data(&app, &state, &deployment, body.slot).await? } else { Default::default() };
     let command = Command::StartDeployment { id, empty: body.empty, slot: body.slot, missing, intact };
-    let mut reply = commit_deployments(&app, &caller, &request, command).await?;
-    if body.empty
-        && let Some(applied) = reply.0.deployments.first_mut()
-    {
-        applied.warnings.add(WarningKind::Data, warnings::emptied(&state, &app.store.local_state(), &deployment.spec));
-    }
-    Ok(reply)
+    let request = if body.empty { request.accepting(ConsequenceKind::StartsEmpty) } else { request };
+    commit_deployments(&app, &caller, &request, command).await
 }

@@ -1,11 +1,13 @@
 //! Requests for volumes.
 
+mod anonymous;
 mod archives;
 mod backups;
 mod catalogue;
 mod choice;
 mod destination;
 mod lookup;
+pub(super) mod new_volumes;
 mod restores;
 mod targets;
 mod transfers;
@@ -104,7 +106,7 @@ impl Served for model::Volume {
 
 /// The routes for the data of volumes.
 pub(super) fn data_routes() -> Vec<UtoipaMethodRouter<App>> {
-    [archives::routes(), backups::routes(), restores::routes(), targets::routes(), transfers::routes()]
+    [anonymous::routes(), archives::routes(), backups::routes(), restores::routes(), targets::routes(), transfers::routes()]
         .into_iter()
         .flatten()
         .collect()

@@ -92,15 +92,7 @@ pub(crate) fn release_diff(state: &State, from: Option<&Release>, to: &Release, 
 /// The deployments of a release name that `release` lacks, with the effect of its `prune`.
 pub(crate) fn left_members(state: &State, release: &Release) -> Vec<ReleaseChange> {
     let effect = if release.prune { ReleaseEffect::Removed } else { ReleaseEffect::Kept };
-    let with_warning = |left: &Arc<Deployment>| {
-        let (mut change, paths) = (change(ReleaseObject::Deployment, &left.spec.name, effect), left.anonymous_volumes.join(", "));
-        if release.prune && !paths.is_empty() {
-            let text = format!("the prune deletes the data in the anonymous volume {paths} of '{}'", left.spec.name);
-            change.warnings.push(Warning::new(WarningKind::AnonymousVolume, text));
-        }
-        change
-    };
-    state.left_members(release).map(with_warning).collect()
+    state.left_members(release).map(|left| change(ReleaseObject::Deployment, &left.spec.name, effect)).collect()
 }
 
 /// The effect of an apply on its history. The members that have left come from `before`, because the leader may already have

@@ -1,9 +1,9 @@
 //! Transfers, backup targets and the status of volumes as the API shows them.
 
 use ring_api::model;
-use ring_planner::backups::{Backups, omission};
+use ring_planner::backups::Backups;
 use ring_state::{BackupTarget, State, Transfer, TransferWork, Volume};
-use ring_types::{BackupMode, BackupPolicy, NodeId, Span, Timestamp, TransferPhase};
+use ring_types::{BackupPolicy, NodeId, Span, Timestamp, TransferPhase};
 
 const IDLE_PROBLEM: Span = Span::seconds(24 * 3600);
 
@@ -28,13 +28,6 @@ pub(crate) fn transfer(state: &State, stored: &Transfer) -> model::Transfer {
     view.kept_as = stored.kept_as.as_ref().map(ToString::to_string);
     let kept = stored.kept_as.as_ref().and_then(|name| state.volume_named(&stored.namespace, name)?.node);
     view.kept_is_lost = kept.is_some_and(|node| state.is_lost_or_removed(node));
-    if let TransferWork::Backup { policy, .. } = &stored.work
-        && policy.mode != BackupMode::Dump
-        && stored.phase == TransferPhase::Succeeded
-        && let Some(folder) = stored.volumes.first().and_then(|copy| state.omitted_folder(&stored.namespace, &copy.name))
-    {
-        view.message = omission(folder);
-    }
     if stored.is_unverified && stored.phase == TransferPhase::Succeeded {
         BackupPolicy::UNVERIFIED_DUMP.clone_into(&mut view.message);
     }
@@ -64,7 +57,7 @@ pub(crate) fn volume_status(state: &State, volume: &Volume, has_data: Option<boo
         (view.lost, view.unconfirmed) = (is_lost && !view.outdated, !is_lost && !view.outdated && has_data.is_none());
         view.problem = data_problem(state, volume, &view, has_data);
     }
-    view.backup_mode = state.backup_policy(&volume.namespace, &volume.name).map(|(_, policy)| policy.mode);
+    view.backup_mode = state.policy_in_effect(volume).map(|(policy, _)| policy.mode);
     view.transfer = state.open_transfer(&volume.namespace, &volume.name).map(|open| transfer(state, open));
     view
 }
@@ -98,7 +91,7 @@ pub(crate) fn backup_target(state: &State, target: &BackupTarget, now: Timestamp
 
 fn backup_status(state: &State, backups: &Backups<'_>, now: Timestamp) -> model::BackupStatus {
     let mut view = model::BackupStatus::default();
-    (view.target, view.schedule) = (backups.target.to_owned(), backups.schedule.as_ref().map(|schedule| schedule.cron.clone()));
+    (view.target, view.schedule) = (backups.target.clone(), backups.schedule.as_ref().map(|schedule| schedule.cron.clone()));
     (view.late, view.problem) = (backups.is_late(now), backups.problem(state, now));
     view.incomplete = backups.omitted.is_some();
     if let Some(record) = backups.record {

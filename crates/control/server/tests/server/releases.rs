@@ -154,7 +154,14 @@ async fn no_service_leaves_with_a_partial_apply_after_an_unsuccessful_first_rele
     admin.post("/deployments", &shop("1")).await.expect(200);
     let key =
         control.store.read().await.unwrap().newest_release(&Name::new("ns").unwrap(), &Name::new("shop").unwrap()).unwrap().key();
-    let end = EndRelease { release: key, status: ReleaseStatus::Failed, message: String::new(), member: None, id_seed: None };
+    let end = EndRelease {
+        release: key,
+        status: ReleaseStatus::Failed,
+        message: String::new(),
+        member: None,
+        id_seed: None,
+        accepts_losses: false,
+    };
     control.store.propose(RequestId::NONE, ReleaseCommand::End(end).into()).await.unwrap();
     let mut next = shop("2");
     next["deployments"].as_object_mut().unwrap().remove("migrate");

@@ -5,6 +5,7 @@
 
 mod access;
 mod backups;
+mod consent;
 mod download;
 mod endpoints;
 mod error;
@@ -38,6 +39,7 @@ mod volumes;
 mod webhooks;
 
 pub use self::http::{Route, http_client};
+pub use consent::Question;
 pub use download::Download;
 pub use error::{ClientError, Failure};
 pub use exec::{ExecReceiver, ExecSender, ExecSession};
@@ -57,6 +59,7 @@ use std::time::Duration;
 
 use ring_types::Name;
 
+use consent::Consent;
 use format_check::MatchingHosts;
 use tls::TlsSettings;
 
@@ -96,6 +99,7 @@ pub struct Client {
     source: Option<Arc<dyn TokenSource>>,
     traceparent: Option<Arc<str>>,
     idempotency_key: Option<Arc<str>>,
+    consent: Consent,
     sends_no_traffic: bool,
     checks_format: bool,
     matching: MatchingHosts,
@@ -136,6 +140,7 @@ impl Client {
             source: None,
             traceparent: None,
             idempotency_key: None,
+            consent: Consent::default(),
             sends_no_traffic: false,
             checks_format: true,
             matching: MatchingHosts::default(),

@@ -18,6 +18,7 @@ const HEADERS: &[&str] = &[
     "accept",
     "accept-encoding",
     "content-type",
+    crate::ACCEPT_HEADER,
     IDEMPOTENCY_KEY,
     "last-event-id",
     "sec-websocket-key",

@@ -14,7 +14,7 @@ use crate::model::{
     RollbackRelease, Traffic,
 };
 
-/// The options of an apply. All except `force`, `rerun` and `repeat` need a manifest with `release`.
+/// The options of an apply. All except `force`, `rerun`, `repeat` and `unset` need a manifest with `release`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ApplyOptions {
@@ -22,7 +22,7 @@ pub struct ApplyOptions {
     pub force: bool,
     /// Text for the history.
     pub note: Option<String>,
-    /// Deletes the deployments that left the manifest, when the release has succeeded. Volumes stay.
+    /// Deletes the deployments that left the manifest, when the release has succeeded. Their data stays.
     pub prune: bool,
     /// Rejects the request unless the newest release has this number. 0 requires an empty history.
     pub if_release: Option<u64>,
@@ -30,6 +30,8 @@ pub struct ApplyOptions {
     pub rerun: bool,
     /// The labels of deployments that get new instances although they are unchanged.
     pub repeat: Vec<String>,
+    /// `LABEL:FIELD` for each field that was made with an unset variable. A change of its deployed value is a loss.
+    pub unset: Vec<String>,
     /// The names of the files of the manifest, for the history.
     pub files: Vec<String>,
     /// The release keeps the members that the manifest lacks.
@@ -48,7 +50,7 @@ impl ApplyOptions {
             ("partial", flag(self.partial)),
             ("if_release", self.if_release.map(|number| number.to_string())),
         ];
-        let lists = [("repeat", &self.repeat), ("file", &self.files)];
+        let lists = [("repeat", &self.repeat), ("unset", &self.unset), ("file", &self.files)];
         let listed = lists.into_iter().flat_map(|(key, values)| values.iter().map(move |value| (key, Some(value.clone()))));
         with_pairs("/deployments", pairs.into_iter().chain(listed))
     }

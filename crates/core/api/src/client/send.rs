@@ -61,7 +61,12 @@ const MAX_RENEWALS: u32 = 3;
 impl Client {
     /// Sends a request until a control node answers, and decodes the reply.
     pub(super) async fn call<T: DeserializeOwned>(&self, request: Request<'_>) -> Result<T, ClientError> {
-        self.retry(|index| self.attempt(&request, index)).await
+        loop {
+            match self.retry(|index| self.attempt(&request, index)).await {
+                Err(error) => Box::pin(self.consent.overrule(error)).await?,
+                reply => return reply,
+            }
+        }
     }
 
     /// Repeats the attempt until a control node serves it, if necessary with a new token.
@@ -201,7 +206,7 @@ impl Client {
         self.request_builder_on(&self.http, request, url)
     }
 
-    /// Adds the data format, the token, the idempotency key and the body.
+    /// Adds the data format, the token, the idempotency key, the accepted losses and the body.
     pub(super) fn request_builder_on(&self, http: &reqwest::Client, request: &Request<'_>, url: Url) -> reqwest::RequestBuilder {
         let mut builder = http.request(request.method.clone(), url).header(FORMAT_HEADER, DataFormat::CURRENT.0);
         let renewed = self.source.as_ref().and_then(|source| source.current());
@@ -216,6 +221,10 @@ impl Client {
         }
         if let Some(key) = &request.key {
             builder = builder.header(IDEMPOTENCY_KEY, self.idempotency_key.as_deref().unwrap_or(key));
+            let accepted = self.consent.accepted().to_string();
+            if !accepted.is_empty() {
+                builder = builder.header(crate::ACCEPT_HEADER, accepted);
+            }
         }
         if let Some((media_type, body)) = &request.body {
             builder = builder.header(header::CONTENT_TYPE, *media_type).body(body.clone());

@@ -1,7 +1,7 @@
 //! Requests that delete volumes with their data.
 
 use reqwest::Method;
-use ring_types::VolumeId;
+use ring_types::{Name, VolumeId};
 
 use super::send::Request;
 use super::{Client, ClientError};
@@ -11,5 +11,10 @@ impl Client {
     /// Deletes a volume and its data on the node. If the node cannot delete the data, the volume stays.
     pub async fn delete_volume_and_data(&self, id: VolumeId) -> Result<RevisionReply, ClientError> {
         self.call(Request::new(Method::DELETE, &format!("/volumes/{id}?delete_data=true"))).await
+    }
+
+    /// Deletes the anonymous volumes that a deleted worker has left.
+    pub async fn delete_anonymous_volumes(&self, namespace: &Name, worker: &Name) -> Result<RevisionReply, ClientError> {
+        self.call(Request::new(Method::DELETE, &format!("/anonymous-volumes/{namespace}/{worker}"))).await
     }
 }

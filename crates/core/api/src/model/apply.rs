@@ -97,4 +97,7 @@ pub struct ApplyReply {
     /// The result for each entry of `secret_values`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<AppliedSecret>,
+    /// The effects on data, protection and availability.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub consequences: Vec<ring_types::Consequence>,
 }

@@ -61,6 +61,9 @@ pub struct Backup {
     /// The dump comes from a script that can hide a failure, and has not confirmed it.
     #[serde(default)]
     pub unverified: bool,
+    /// A user has requested the backup, so no retention deletes it.
+    #[serde(default)]
+    pub manual: bool,
     /// A restore without an id takes this backup.
     #[serde(default)]
     pub preferred: bool,

@@ -22,11 +22,14 @@ pub struct NodeDetails {
     /// Data that exists only on this node, in the namespaces of the caller. Lists of nodes omit it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub data: Vec<NodeData>,
+    /// The effects of a drain. Only the reply to its start has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub consequences: Vec<ring_types::Consequence>,
 }
 
 impl From<Node> for NodeDetails {
     fn from(node: Node) -> Self {
-        Self { node, problems: Vec::new(), control_node: None, data: Vec::new() }
+        Self { node, problems: Vec::new(), control_node: None, data: Vec::new(), consequences: Vec::new() }
     }
 }
 

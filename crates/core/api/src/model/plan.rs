@@ -132,6 +132,9 @@ pub struct PlanReply {
     /// Always true: one request makes all changes, including `secret_values` and `repeat`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub complete_apply: bool,
+    /// The effects on data, protection and availability. The apply has to accept the harmful ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub consequences: Vec<ring_types::Consequence>,
 }
 
 impl PlanReply {

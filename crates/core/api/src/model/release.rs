@@ -215,6 +215,9 @@ pub struct ReleaseReply {
     /// The affected deployments. Empty for a dry run.
     #[serde(default)]
     pub deployments: Vec<Applied>,
+    /// The effects on data, protection and availability. Without `dry_run`, the request has to accept the harmful ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub consequences: Vec<ring_types::Consequence>,
     /// Log index of the change, or of the state on which a dry run is based.
     pub revision: u64,
 }

@@ -40,6 +40,9 @@ pub struct Transfer {
     /// Doubts about the backup. Only the reply to the start of a restore has them.
     #[serde(flatten)]
     pub warnings: super::Warnings,
+    /// The effects on data and availability. Only the reply to the start of a move or a restore has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub consequences: Vec<ring_types::Consequence>,
     /// Time of the request.
     pub created_at: Timestamp,
     /// The instances that mount the volumes were told to stop at this time.
@@ -64,6 +67,7 @@ impl Transfer {
             message: String::new(),
             backup: None,
             warnings: super::Warnings::default(),
+            consequences: Vec::new(),
             kept_as: None,
             kept_is_lost: false,
             created_at,

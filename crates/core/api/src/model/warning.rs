@@ -20,13 +20,13 @@ pub enum WarningKind {
     MissingSecret,
     /// A config, one of its keys, or a volume does not exist yet.
     MissingObject,
-    /// The change removes a part of the deployment, such as a route or a mount.
+    /// A rollback deletes a job that has not started.
     Removal,
     /// The nodes limit where the instances can run.
     Placement,
     /// The deployment gets other resources or another number of instances than the manifest has.
     Resources,
-    /// Data is in an anonymous volume, which an update or a deletion discards.
+    /// With `anonymous_volumes: replace`, the new version starts with empty anonymous volumes.
     AnonymousVolume,
     /// Instances can start without their data, or damage it.
     Data,

@@ -11,7 +11,6 @@ fn keys_become_their_native_fields() {
     let names = "container_name: c, hostname: h, networks: {default: {aliases: [x.test, a, C]}}";
     for (keys, pointer, expected) in [
         ("", "/restart/on", json!("never")),
-        ("", "/anonymous_volumes", json!("keep")),
         ("", "/update/order", json!("stop_first")),
         ("", "/config/image_pull_policy", json!("IfNotPresent")),
         ("", "/health_checks", image_check),

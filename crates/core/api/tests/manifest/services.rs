@@ -26,7 +26,7 @@ pub(super) const ROWS: &[Row] = &[
     ("Deployment", "stdin_open", "stdin_open: true", |d| d.spec.process.stdin_open),
     ("Deployment", "pids_limit", "pids_limit: 9", |d| d.spec.process.pids_limit == Some(9)),
     ("Deployment", "security_opt", "security_opt: [no-new-privileges, 'label:type:a']", |d| d.spec.process.security_opt == ["no-new-privileges=true", "label=type:a"]),
-    ("Deployment", "anonymous_volumes", "anonymous_volumes: keep", |d| d.spec.keep_anonymous),
+    ("Deployment", "anonymous_volumes", "anonymous_volumes: replace", |d| !d.spec.keep_anonymous),
     ("Network", "aliases", "network: {aliases: [my_db.local]}", |d| d.spec.aliases == ["my_db.local"]),
     ("Network", "round_robin", "network: {resolve: stable, round_robin: true}", |d| d.spec.round_robin),
     ("Health check", "start_interval", "health_checks: [{type: tcp, port: 1, start_period: 1m, start_interval: 2s}]", |d| {

@@ -1,5 +1,7 @@
 //! From format 6 to 7. A cluster of format 6 still had data and agents of earlier formats, which its rules handled one by one.
 
+mod defaults;
+
 use std::sync::Arc;
 
 use prost::Message;
@@ -30,6 +32,10 @@ fn row(table: Table, bytes: Vec<u8>) -> Vec<u8> {
 }
 
 fn command(kind: &mut wire::command::Kind) {
+    if let wire::command::Kind::Release(wire::ReleaseCommand { kind: Some(wire::release_command::Kind::End(end)) }) = kind {
+        // The old rules restored each member, and later entries refer to these versions.
+        end.accepts_losses = true;
+    }
     let wire::command::Kind::Plan(plan) = kind else { return };
     for action in &mut plan.actions {
         match &mut action.kind {
@@ -51,6 +57,7 @@ fn replayed(entry: &Replayed<'_>, state: &mut State) {
         entry.apply_again(state, pin_secrets);
     }
     follow_old_agents(entry, state);
+    defaults::forget_deleted_data(entry, state);
 }
 
 fn has_secrets(command: &Command) -> bool {
@@ -81,7 +88,9 @@ fn state(state: &mut State) {
     judge_finished_jobs(state);
     find_obstacles(state);
     pin_secrets(state);
-    remove_repeats(state);
+    edit_specifications(state, remove_repeats);
+    edit_specifications(state, defaults::keep_anonymous_volumes);
+    defaults::schedule_snapshots(state);
 }
 
 /// A job that ended before format 6 has no verdict. It gets the one that the planner derives, so no plan has to rewrite it.
@@ -144,16 +153,16 @@ fn lacks_pins(version: &Deployment) -> bool {
     version.spec.labels.contains_key(SECRETS_CHANGED) && version.membership.secrets.is_empty()
 }
 
-/// No manifest has the label, so its next apply would be a change.
-fn remove_repeats(state: &mut State) {
+/// Changes all stored specifications, and replaces no instance.
+fn edit_specifications(state: &mut State, edit: fn(&mut Arc<Specification>)) {
     for old in state.deployments().cloned().collect::<Vec<_>>() {
         let mut new = Deployment::clone(&old);
-        remove_label(&mut new.spec);
+        edit(&mut new.spec);
         if let Some(previous) = &mut new.previous {
-            remove_label(&mut Arc::make_mut(previous).spec);
+            edit(&mut Arc::make_mut(previous).spec);
         }
         if let Some(skipped) = &mut new.skipped {
-            remove_label(&mut Arc::make_mut(skipped).spec);
+            edit(&mut Arc::make_mut(skipped).spec);
         }
         if new.spec != old.spec {
             renew_assignments(state, &old);
@@ -164,12 +173,13 @@ fn remove_repeats(state: &mut State) {
     }
     for old in state.releases().cloned().collect::<Vec<_>>() {
         let mut new = Release::clone(&old);
-        new.members.iter_mut().for_each(|member| remove_label(&mut member.spec));
+        new.members.iter_mut().for_each(|member| edit(&mut member.spec));
         state.put_migrated(Row::Release(Arc::new(new)));
     }
 }
 
-fn remove_label(spec: &mut Arc<Specification>) {
+/// No manifest has the label, so its next apply would be a change.
+fn remove_repeats(spec: &mut Arc<Specification>) {
     if spec.labels.contains_key(REPEATS) {
         Arc::make_mut(spec).labels.remove(REPEATS);
     }

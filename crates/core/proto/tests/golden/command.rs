@@ -71,6 +71,7 @@ fn deployments() -> Vec<Command> {
         Command::RollbackDeployment(succession()),
         Command::DeleteDeployments { ids: vec![DEPLOYMENT, OLDER] },
         Command::Prune { namespace: name("shop"), all: true },
+        Command::DeleteAnonymousVolumes { namespace: name("shop"), name: name("db") },
         Command::CreateNamespace { name: name("shop") },
         Command::DeleteNamespace { name: name("shop") },
         Command::SetJobRetention { name: name("shop"), retention: Some(Span::seconds(3600)) },
@@ -153,7 +154,7 @@ fn objects() -> Vec<Command> {
 fn audit() -> Vec<Command> {
     let command = Box::new(Command::DeleteDeployments { ids: vec![DEPLOYMENT] });
     vec![
-        Command::Audited(Box::new(AuditedCommand { note: object::audit_note(), command })),
+        Command::Audited(Box::new(AuditedCommand { accepted: None, note: object::audit_note(), command })),
         Command::RecordAudit { records: vec![object::audit_record()] },
     ]
 }

@@ -12,6 +12,7 @@ mod host;
 mod image;
 mod ingress;
 mod jobs;
+mod losses;
 mod names;
 mod network;
 mod object;

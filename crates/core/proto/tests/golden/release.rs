@@ -68,6 +68,7 @@ pub(crate) fn commands() -> Vec<ReleaseCommand> {
         promote(),
         ReleaseCommand::Advance { release: key(), finished: vec![DEPLOYMENT] },
         ReleaseCommand::End(EndRelease {
+            accepts_losses: false,
             release: key(),
             status: ReleaseStatus::Failed,
             message,
@@ -126,6 +127,7 @@ pub(crate) fn rows() -> Vec<Row> {
 
 pub(crate) fn member() -> Row {
     let membership = Membership {
+        folder_nodes: Vec::new(),
         release: Some(name("store")),
         configs: pinned(2),
         skipped_dependencies: vec!["migrate".to_owned()],

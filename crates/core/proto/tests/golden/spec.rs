@@ -90,6 +90,7 @@ fn volumes() -> Vec<MountSpec> {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,

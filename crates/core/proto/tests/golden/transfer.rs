@@ -33,7 +33,7 @@ pub(crate) fn works() -> Vec<TransferWork> {
     vec![
         TransferWork::Move { source: NODE, max_downtime: Span(6) },
         TransferWork::Import,
-        TransferWork::Backup { policy, deployment: "db".into(), check_part: 3 },
+        TransferWork::Backup { policy, deployment: "db".into(), check_part: 3, origin: None },
         TransferWork::Restore {
             target: name("offsite"),
             origin: name("data"),

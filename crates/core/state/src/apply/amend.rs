@@ -137,7 +137,7 @@ impl Tx<'_> {
         Some(DeploymentOutcome { id: current.id, outcome: DeploymentChange::Scaled })
     }
 
-    fn replace_spec(&mut self, current: &Arc<Deployment>, spec: Specification) {
+    pub(super) fn replace_spec(&mut self, current: &Arc<Deployment>, spec: Specification) {
         self.edit_deployment(current, |d| d.spec = Arc::new(spec));
         // Agents reject a changed assignment with the same generation.
         let existing = self.state.instances_of(current.id).filter(|i| i.state != InstanceState::Removed);
@@ -205,7 +205,7 @@ fn with_policies(spec: &Specification, requested: &Specification) -> Specificati
         ..spec.clone()
     };
     for (mount, requested) in amended.volumes.iter_mut().zip(&requested.volumes) {
-        mount.shared = requested.shared;
+        (mount.shared, mount.no_backup) = (requested.shared, requested.no_backup);
         mount.backup.clone_from(&requested.backup);
     }
     for (check, requested) in amended.health_checks.iter_mut().zip(&requested.health_checks) {

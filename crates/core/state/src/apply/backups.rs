@@ -13,7 +13,7 @@ use super::{CommandResult, Tx};
 use crate::commands::refusal::{name_of, reason};
 use crate::{
     AcceptedRetention, ApplyDeployment, BackupCommand, BackupRecord, BackupTarget, EventLevel, HookObject, RefusalReason, Reply,
-    Row, RowKey, State, Subject, Transfer, TransferWork, Volume, limits,
+    Row, RowKey, SnapshotPlan, State, Subject, Transfer, TransferWork, Volume, limits,
 };
 
 impl State {
@@ -41,10 +41,14 @@ impl Tx<'_> {
         match command {
             BackupCommand::PutTarget { replace: false, .. } if found.is_ok() => return Err(reason!(TargetExists, target = name)),
             BackupCommand::PutTarget { location, sealed, options, .. } => {
+                let is_first = self.state.backup_targets().next().is_none();
                 self.store_target(name, found.ok(), location, (sealed, options.clone().unwrap_or_default()));
+                if is_first {
+                    self.schedule_snapshots(SnapshotPlan::hourly(self.at));
+                }
             }
             BackupCommand::DeleteTarget { force, .. } => {
-                found?;
+                let deleted = found?;
                 let specs = || self.state.deployments().filter(|d| !d.deleting && d.run.is_none()).map(|d| &d.spec);
                 let user =
                     specs().find(|spec| spec.volumes.iter().flat_map(|mount| &mount.backup).any(|p| p.target == name.as_str()));
@@ -52,6 +56,10 @@ impl Tx<'_> {
                     return Err(reason!(TargetInUse, target = name, deployment = name_of(user)));
                 }
                 self.delete(RowKey::BackupTarget(name.clone()));
+                let has_other_plan = self.state.backup_targets().any(|other| other.snapshot_plan.is_some());
+                if let Some(plan) = deleted.snapshot_plan.filter(|_| !has_other_plan) {
+                    self.schedule_snapshots(plan);
+                }
             }
             BackupCommand::ResumeTarget { .. } if self.state.drill().is_some() => {
                 return Err(reason!(TargetInDrill, target = name));
@@ -87,6 +95,14 @@ impl Tx<'_> {
             }
         }
         Ok(Reply::Done)
+    }
+
+    /// Gives the default target a schedule, and requests its first snapshot.
+    fn schedule_snapshots(&mut self, plan: SnapshotPlan) {
+        if let Some(target) = self.state.default_backup_target().map(|target| BackupTarget::clone(target)) {
+            let snapshot_requested = (!target.suspended).then_some(self.at);
+            self.put_target(BackupTarget { snapshot_plan: Some(plan), snapshot_requested, ..target });
+        }
     }
 
     fn note_deleted(&mut self, target: &Name, id: VolumeId, backup: &str, before: Option<Timestamp>) {

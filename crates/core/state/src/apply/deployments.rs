@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_types::{Condition, DeploymentId, DeploymentStatus, Name, Span, Specification};
+use ring_types::{Condition, DeploymentId, DeploymentStatus, Kind, Name, Span, Specification};
 
 use super::amend::differs_only_in_place;
 use super::update::previous::{History, history};
@@ -206,6 +206,8 @@ impl Tx<'_> {
         // During a rolling update, the parent still receives the requests.
         let base = rollout_parent.as_ref().unwrap_or(current).clone();
         let strategy = self.select_strategy(current, &base, request, pace).filter(|_| !self.has_only_waited(&base));
+        // A failed update returns by itself, and the writes since the exchange of a volume would then vanish.
+        let strategy = strategy.filter(|_| !self.state.exchanges_volume(&base.spec, &request.spec));
         self.clear_failed_updates(&request.spec);
         let outcome = if let Some(strategy) = strategy {
             if rollout_parent.is_some() {
@@ -274,7 +276,14 @@ impl Tx<'_> {
             }
         };
         let History { previous, restarted_digest, skipped, untested } = history(before, request);
-        let (volume_origin, anonymous_volumes) = before.map(|before| self.inherited_volumes(before, request)).unwrap_or_default();
+        let (volume_origin, anonymous_volumes) = match before {
+            Some(before) if before.spec.kind == Kind::Worker => self.inherited_volumes(before, request),
+            _ => self.left_volumes(&request.spec),
+        };
+        let mut membership = before.map(|before| before.inherited_membership(request)).unwrap_or_default();
+        if !request.folder_nodes.is_empty() {
+            membership.folder_nodes.clone_from(&request.folder_nodes);
+        }
         let deployment = Deployment {
             id: request.id,
             spec: request.spec.clone(),
@@ -310,7 +319,7 @@ impl Tx<'_> {
             volume_origin,
             restarted_digest,
             exact_image: true,
-            membership: before.map(|before| before.inherited_membership(request)).unwrap_or_default(),
+            membership,
             verdict: Verdict::open(0),
             untested,
             skipped,
@@ -369,6 +378,7 @@ impl Tx<'_> {
         // For users, an update that replaces all instances together is one deployment. So the old version must not return.
         let is_one_step = deployment.is_rolling_out() && deployment.has_strategy(Strategy::AtOnce);
         let before = self.state.parent_of(&deployment).filter(|_| is_one_step).map(|parent| parent.id);
+        self.note_last_volumes(&deployment);
         self.mark_deleting(&deployment, reason);
         if deployment.schedule.is_some() {
             self.delete_runs(&deployment);

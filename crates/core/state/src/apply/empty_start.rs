@@ -94,6 +94,7 @@ impl Tx<'_> {
                 self.put(Row::SlotHome(Arc::new(SlotHome { used: false, volumes, version, ..SlotHome::clone(&home) })));
             } else {
                 self.delete_homes([home]);
+                self.edit_membership(deployment.id, |membership| membership.folder_nodes.clear());
             }
         }
     }

@@ -52,6 +52,7 @@ impl Tx<'_> {
             return Err(reason!(NamespaceNotEmpty, namespace = name, counts = left.join(",")));
         }
         self.forget_timeline_of(name);
+        self.delete_left_volumes_in(name);
         self.delete(RowKey::Namespace(name.clone()));
         Ok(Reply::Done)
     }

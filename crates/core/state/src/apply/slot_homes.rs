@@ -58,8 +58,8 @@ impl Tx<'_> {
     }
 
     /// The owner and the destinations of the anonymous volumes that a new version continues to use. A restart keeps those of
-    /// `before`, and a rollback returns to those of the previous version. Any other version starts with new ones, unless one
-    /// of the two has `anonymous_volumes: keep`.
+    /// `before`, and a rollback returns to those of the previous version. Any other version keeps them too, unless both
+    /// have `anonymous_volumes: replace`.
     pub(super) fn inherited_volumes(
         &self,
         before: &Deployment,
@@ -225,14 +225,26 @@ impl Tx<'_> {
             |d: &Deployment| [d.previous.as_ref().and_then(|p| p.volume_origin), d.skipped.as_ref().map(|s| s.volume_origin)];
         let owners: BTreeSet<_> =
             versions.iter().flat_map(|d| earlier(d).into_iter().flatten().chain([d.volume_owner()])).collect();
-        // The host folders of a worker outlive it, and users expect them when they apply the same name again.
-        let outlives = |home: &SlotHome| forgotten.spec.kind == Kind::Worker && home.used && !home.folders.is_empty();
-        let is_kept = |home: &SlotHome| home.owner.map_or(!versions.is_empty() || outlives(home), |id| owners.contains(&id));
+        let is_worker = forgotten.spec.kind == Kind::Worker;
+        // Users expect the data and the address of a worker when they apply the same name again.
+        let outlives = |home: &SlotHome| {
+            let is_place = !home.folders.is_empty() || forgotten.spec.has_host_address();
+            is_worker && home.used && is_place
+        };
+        let is_left = |home: &SlotHome| {
+            let is_discarded = is_worker && !forgotten.spec.keep_anonymous;
+            let is_earlier = earlier(forgotten).contains(&home.owner) && home.owner != Some(forgotten.volume_owner());
+            self.state.is_left_over(home) && !is_discarded && !(is_worker && is_earlier)
+        };
+        let is_kept = |home: &SlotHome| match home.owner {
+            Some(id) => owners.contains(&id) || is_left(home),
+            None => !versions.is_empty() || outlives(home),
+        };
         let (kept, unused): (Vec<_>, Vec<_>) = self.state.homes_named(namespace, name).cloned().partition(|home| is_kept(home));
         let leaves_homes = versions.is_empty() && !kept.is_empty();
         self.delete_homes(unused);
         if leaves_homes && self.state.slot_homes.len() > limits::HOMES_OF_DELETED_WORKERS {
-            let mut left = self.homes_of_deleted_workers(|_| true);
+            let mut left = self.homes_of_deleted_workers(|home| home.owner.is_none());
             left.sort_by_key(|home| std::cmp::Reverse(home.updated_at));
             self.delete_homes(left.into_iter().skip(limits::HOMES_OF_DELETED_WORKERS));
         }

@@ -194,7 +194,7 @@ impl Tx<'_> {
         if let Some(earlier) = earlier {
             self.put_transfer(Transfer { keeps_lock: false, ..Transfer::clone(&earlier) });
         }
-        if let TransferWork::Backup { policy, .. } = &mut transfer.work {
+        if let TransferWork::Backup { policy, origin: None, .. } = &mut transfer.work {
             policy.keep = self.retention_for_backup(namespace, name, policy.keep);
         }
         self.put_transfer(transfer);

@@ -112,6 +112,12 @@ pub enum Command {
     DeleteDeployments {
         ids: Vec<DeploymentId>,
     },
+    /// Deletes the anonymous volumes that a deleted worker has left.
+    DeleteAnonymousVolumes {
+        namespace: Name,
+        /// Name of the worker.
+        name: Name,
+    },
     /// Marks the finished deployments of a namespace for deletion.
     Prune {
         namespace: Name,
@@ -417,6 +423,8 @@ pub struct ApplyDeployment {
     pub confirms_retention: bool,
     /// The version whose image, files and values of secrets a one-off job gets.
     pub source: Option<DeploymentId>,
+    /// See [`crate::Membership::folder_nodes`]. Empty keeps those of a predecessor with the same folders.
+    pub folder_nodes: Vec<NodeId>,
 }
 
 impl ApplyDeployment {
@@ -431,6 +439,7 @@ impl ApplyDeployment {
             repeat: false,
             confirms_retention: false,
             source: None,
+            folder_nodes: Vec::new(),
         }
     }
 }

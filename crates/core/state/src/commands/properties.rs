@@ -93,6 +93,7 @@ impl Command {
             Self::RerunFailed(request) => (Unchanged, Anytime, Deployments(from_ref(&request.id))),
             Self::RunSchedule(RunSchedule { id, .. }) | Self::SuspendSchedule { id, .. } => in_place(id),
             Self::DeleteDeployments { ids } => (Unchanged, Anytime, Deployments(ids)),
+            Self::DeleteAnonymousVolumes { namespace, name } => (Unchanged, Anytime, Named("deployment", namespace, name, &"")),
             Self::Prune { namespace, .. } => (Unchanged, Anytime, Namespace(namespace)),
             Self::CreateNamespace { name } | Self::DeleteNamespace { name } => (Unchanged, Anytime, Namespace(name)),
             Self::SetNamespaceSecurity { name, .. } => (Unchanged, Anytime, Namespace(name)),

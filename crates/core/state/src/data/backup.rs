@@ -4,11 +4,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ring_types::{
-    BackupLocation, BackupPolicy, BucketOptions, MountSpec, Name, Retention, Revision, Specification, Timestamp, VolumeId,
-    VolumeKind,
+    BackupLocation, BackupMode, BackupOrigin, BackupPolicy, BucketOptions, MountSpec, Name, Retention, Revision, Span,
+    Specification, Timestamp, VolumeDriver, VolumeId, VolumeKind,
 };
 
-use crate::{Deployment, State};
+use crate::{Deployment, State, Volume};
 
 /// A bucket or a folder for backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +36,18 @@ pub struct SnapshotPlan {
     /// Cron expression in UTC.
     pub schedule: String,
     pub keep: Retention,
+}
+
+impl SnapshotPlan {
+    /// The plan of the first target of a cluster.
+    pub fn hourly(since: Timestamp) -> Self {
+        Self { schedule: hourly_after(since), keep: Retention { last: 24, daily: 30, ..Retention::default() } }
+    }
+}
+
+/// Each object has its own minute, so that the backups of a cluster do not all start together.
+fn hourly_after(time: Timestamp) -> String {
+    format!("{} * * * *", (time.0 / 60_000).rem_euclid(60))
 }
 
 /// The last results of the backups in one repository.
@@ -152,6 +164,37 @@ impl State {
         policies.max_by_key(|(deployment, _)| deployment.created_at)
     }
 
+    /// The oldest target. It protects the volumes without a policy.
+    pub fn default_backup_target(&self) -> Option<&Arc<BackupTarget>> {
+        self.backup_targets().min_by_key(|target| target.created_at)
+    }
+
+    /// A deployment uses the data of the volume, and no mount has a policy or `backup: none`.
+    pub fn needs_default_backups(&self, volume: &Volume) -> bool {
+        let (namespace, name) = (&volume.namespace, &volume.name);
+        let users = || self.volume_users(namespace, name).filter(|user| user.is_current());
+        volume.driver == VolumeDriver::Local
+            && users().next().is_some()
+            && users().all(|user| !user.mount.no_backup)
+            && self.backup_policy(namespace, name).is_none()
+    }
+
+    /// The policy of a mount, or else the default.
+    pub fn policy_in_effect(&self, volume: &Volume) -> Option<(BackupPolicy, Option<BackupOrigin>)> {
+        if let Some((_, own)) = self.backup_policy(&volume.namespace, &volume.name) {
+            return Some((own.clone(), None));
+        }
+        let target = self.default_backup_target().filter(|_| self.needs_default_backups(volume))?;
+        let policy = BackupPolicy {
+            schedule: Some(hourly_after(volume.created_at)),
+            // No user has chosen this pause, so it is shorter than that of a policy.
+            max_pause: Some(Span::seconds(10)),
+            keep: Retention { daily: 7, weekly: 4, ..Retention::default() },
+            ..BackupPolicy::new(target.name.to_string(), BackupMode::Pause)
+        };
+        Some((policy, Some(BackupOrigin::Default)))
+    }
+
     /// A folder below a mount of the volume for which the image declares a volume of its own, so that no copy contains its files.
     pub fn omitted_folder<'a>(&'a self, namespace: &'a Name, volume: &'a Name) -> Option<&'a str> {
         self.volume_users(namespace, volume).filter(|user| user.is_current()).find_map(|user| {
@@ -169,12 +212,13 @@ pub(crate) fn with_current_backups(spec: Arc<Specification>, current: Option<&Sp
     let is_named = |mount: &MountSpec| mount.kind == VolumeKind::Volume && !mount.source.is_empty();
     for same in current.volumes.iter().filter(|mount| is_named(mount)) {
         let mut of_source = current.volumes.iter().filter(|other| is_named(other) && other.source == same.source);
+        let mut no_backup = of_source.clone().any(|other| other.no_backup);
         let mut policy = of_source.find_map(|other| other.backup.clone());
         // Only one mount of a volume has the policy. An unchanged place keeps the specification equal.
         let mut mounts: Vec<_> = kept.volumes.iter_mut().filter(|one| is_named(one) && one.source == same.source).collect();
-        mounts.sort_by_key(|mount| mount.backup.is_none());
+        mounts.sort_by_key(|mount| mount.backup.is_none() && !mount.no_backup);
         for mount in mounts {
-            mount.backup = policy.take();
+            (mount.backup, mount.no_backup) = (policy.take(), std::mem::take(&mut no_backup));
         }
     }
     if kept == *spec { spec } else { Arc::new(kept) }

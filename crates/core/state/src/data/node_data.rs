@@ -48,7 +48,7 @@ impl fmt::Display for NodeData {
 }
 
 impl State {
-    /// The named volumes on a node, and the data of slots that an existing deployment can use again.
+    /// The named volumes on a node, and the data of slots that a deployment can use again.
     pub fn data_on(&self, node: NodeId) -> Vec<NodeData> {
         // With a restore, a user has already accepted the loss of the former data.
         let is_given_up = |volume| self.is_lost_or_removed(node) && self.is_replaced(volume);
@@ -61,13 +61,14 @@ impl State {
                 deployments.dedup();
                 NodeData::Volume { namespace: volume.namespace.clone(), name: volume.name.clone(), deployments }
             });
-        let slots = self.homes_on(node).filter(|home| self.is_needed(home)).map(|home| NodeData::Slot {
-            namespace: home.namespace.clone(),
-            deployment: home.name.clone(),
-            slot: home.slot,
-            folders: home.folders.clone(),
-            volumes: home.volumes.keys().cloned().collect(),
-        });
+        let slots =
+            self.homes_on(node).filter(|home| self.is_needed(home) || self.is_left_over(home)).map(|home| NodeData::Slot {
+                namespace: home.namespace.clone(),
+                deployment: home.name.clone(),
+                slot: home.slot,
+                folders: home.folders.clone(),
+                volumes: home.volumes.keys().cloned().collect(),
+            });
         let mut all: Vec<_> = volumes.chain(slots).collect();
         all.sort();
         all

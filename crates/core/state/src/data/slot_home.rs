@@ -4,14 +4,14 @@
 //! |---|---|---|
 //! | local named volume | the volume | [`crate::Volume::node`] |
 //! | host folders | a slot of a name, in all versions | a [`SlotHome`] without an owner |
-//! | anonymous volumes | a slot of one version and its restarts, or of all versions with `keep` | a [`SlotHome`] with an owner |
+//! | anonymous volumes | a slot of all versions, or with `replace` of one version and its restarts | a [`SlotHome`] with an owner |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, Name, NodeId, Revision, Timestamp, VolumeDriver};
+use ring_types::{DeploymentId, Kind, Name, NodeId, Revision, Specification, Timestamp, VolumeDriver};
 
-use crate::{Deployment, State, Volume};
+use crate::{Deployment, Node, State, Volume};
 
 /// Identifies the home of a slot.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -49,6 +49,16 @@ pub struct SlotHome {
 }
 
 impl SlotHome {
+    /// A program has run on the anonymous volumes.
+    pub fn has_anonymous_data(&self) -> bool {
+        self.used && !self.volumes.is_empty()
+    }
+
+    /// The destinations of the anonymous volumes, for messages.
+    pub fn volume_paths(&self) -> String {
+        self.volumes.keys().map(String::as_str).collect::<Vec<_>>().join(", ")
+    }
+
     /// The key of the row.
     pub fn key(&self) -> SlotKey {
         SlotKey { namespace: self.namespace.clone(), name: self.name.clone(), owner: self.owner, slot: self.slot }
@@ -93,6 +103,39 @@ impl State {
     pub fn homes_named<'a>(&'a self, namespace: &'a Name, name: &'a Name) -> impl Iterator<Item = &'a Arc<SlotHome>> {
         let homes = self.slot_homes.range(SlotKey::first(namespace.clone(), name.clone())..).map(|(_, home)| home);
         homes.take_while(move |home| home.namespace == *namespace && home.name == *name)
+    }
+
+    /// The homes of a namespace.
+    pub fn homes_in<'a>(&'a self, namespace: &'a Name) -> impl Iterator<Item = &'a Arc<SlotHome>> {
+        let homes = self.slot_homes.range(SlotKey::first(namespace.clone(), Name::least())..).map(|(_, home)| home);
+        homes.take_while(move |home| home.namespace == *namespace)
+    }
+
+    /// A worker has this name, and no user has deleted it.
+    pub(crate) fn has_worker(&self, namespace: &Name, name: &Name) -> bool {
+        self.deployments_named(namespace, name).any(|version| version.spec.kind == Kind::Worker && !version.deleting)
+    }
+
+    /// The home has the anonymous volumes of a deleted worker.
+    pub fn is_left_over(&self, home: &SlotHome) -> bool {
+        home.has_anonymous_data() && !self.has_worker(&home.namespace, &home.name)
+    }
+
+    /// The new version mounts another named volume at a path at which the old one has written.
+    pub(crate) fn exchanges_volume(&self, old: &Specification, new: &Specification) -> bool {
+        let mut written =
+            self.slot_mounts(old, 0).filter(|(mount, volume)| mount.holds_data() && volume.is_some_and(|one| one.used));
+        written.any(|(mount, _)| {
+            new.volumes
+                .iter()
+                .any(|other| other.holds_data() && other.destination == mount.destination && !other.is_same_place(mount))
+        })
+    }
+
+    /// The nodes outside of which a version would not find its host folders. Empty if any node will do.
+    pub fn folder_nodes<'a>(&'a self, version: &'a Deployment) -> impl Iterator<Item = &'a Arc<Node>> {
+        let has_folders = !version.membership.folder_nodes.is_empty() && version.spec.placing_folders().next().is_some();
+        version.membership.folder_nodes.iter().filter(move |_| has_folders).filter_map(|id| self.node(*id))
     }
 
     /// The homes on a node.
@@ -157,7 +200,7 @@ impl State {
         self.home_node(deployment, slot).or_else(|| self.slot_volumes(deployment, slot).find_map(|volume| volume.node))
     }
 
-    /// The node at which clients expect the published ports of a single replica. Unlike data, it is only a preference.
+    /// The node at which clients expect the published ports of a single replica. Unlike data, it does not bind a lost node.
     pub fn address_node(&self, deployment: &Deployment) -> Option<NodeId> {
         let key = deployment.spec.has_host_address().then(|| deployment.slot_key(None, 0))?;
         self.slot_homes.get(&key).map(|home| home.node)

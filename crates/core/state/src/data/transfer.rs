@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use ring_types::{
-    BackupPolicy, InstanceState, Kind, Name, NodeId, NodeStatus, Revision, RuntimeKind, Span, Timestamp, TransferId,
-    TransferKind, TransferPhase, VolumeId,
+    BackupOrigin, BackupPolicy, InstanceState, Kind, Name, NodeId, NodeStatus, Revision, RuntimeKind, Span, Timestamp,
+    TransferId, TransferKind, TransferPhase, VolumeId,
 };
 
 use crate::commands::refusal::{full_name, name_of, reason};
@@ -58,6 +58,7 @@ pub enum TransferWork {
         policy: BackupPolicy,
         deployment: String,
         check_part: u32,
+        origin: Option<BackupOrigin>,
     },
     /// `origin` is the name of the volume whose repository has the backup.
     Restore {

@@ -3,7 +3,7 @@
 //! A log entry contains the change and its audit data. So there is never one without the other. Actions that change nothing, such
 //! as a rejected request or an exec session, use a separate command.
 
-use ring_types::{Name, Revision, Timestamp, TokenId, UserId};
+use ring_types::{Accepted, Name, Revision, Timestamp, TokenId, UserId};
 
 use crate::{Command, Explanation};
 
@@ -48,6 +48,8 @@ pub struct AuditedCommand {
     pub note: AuditContext,
     /// The change.
     pub command: Box<Command>,
+    /// The command is refused if it has another harmful consequence. None for the commands of hosts, which are not checked.
+    pub accepted: Option<Accepted>,
 }
 
 /// An affected object.

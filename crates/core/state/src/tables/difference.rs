@@ -5,7 +5,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 
-use crate::{Deployment, Instance, Node, State};
+use crate::{Deployment, Instance, Node, Release, SlotHome, State, Transfer, Volume};
 
 impl State {
     /// Deployments that were created, changed or deleted since an earlier state.
@@ -21,6 +21,22 @@ impl State {
     /// Nodes that were created, changed or deleted since an earlier state.
     pub fn changed_nodes<'s>(&'s self, earlier: &'s Self) -> impl Iterator<Item = &'s Arc<Node>> {
         changed(&earlier.nodes, &self.nodes)
+    }
+
+    pub(crate) fn changed_homes<'s>(&'s self, earlier: &'s Self) -> impl Iterator<Item = &'s Arc<SlotHome>> {
+        changed(&earlier.slot_homes, &self.slot_homes)
+    }
+
+    pub(crate) fn changed_volumes<'s>(&'s self, earlier: &'s Self) -> impl Iterator<Item = &'s Arc<Volume>> {
+        changed(&earlier.volumes, &self.volumes)
+    }
+
+    pub(crate) fn changed_transfers<'s>(&'s self, earlier: &'s Self) -> impl Iterator<Item = &'s Arc<Transfer>> {
+        changed(&earlier.transfers, &self.transfers)
+    }
+
+    pub(crate) fn changed_releases<'s>(&'s self, earlier: &'s Self) -> impl Iterator<Item = &'s Arc<Release>> {
+        changed(&earlier.releases, &self.releases)
     }
 }
 

@@ -12,7 +12,7 @@ mod progress;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, Kind, Name, OnReleaseFailure, ReleaseStatus, Revision, Span, Specification, Timestamp};
+use ring_types::{DeploymentId, Kind, Name, NodeId, OnReleaseFailure, ReleaseStatus, Revision, Span, Specification, Timestamp};
 
 pub use self::command::{AbortRelease, ApplyRelease, EndRelease, ReleaseCommand, ReleaseOutcome, ReleaseTarget, RollbackRelease};
 pub use self::configs::ConfigVersion;
@@ -136,4 +136,6 @@ pub struct Membership {
     pub runs_to_end: bool,
     /// The end of the wait for such a job of the same name. No deadline counts the time before it.
     pub waited_until: Option<Timestamp>,
+    /// The only nodes that had the [placing folders](Specification::placing_folders) at the apply. Empty if all or none had them.
+    pub folder_nodes: Vec<NodeId>,
 }

@@ -48,6 +48,12 @@ impl RouteRules {
         all.into_iter().filter_map(|(is_set, name)| is_set.then_some(name))
     }
 
+    /// The names of the rules that keep clients out.
+    pub fn access_rules(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let all = [(!self.allow.is_empty(), "allow"), (self.basic_auth.is_some(), "basic_auth")];
+        all.into_iter().filter_map(|(is_set, name)| is_set.then_some(name))
+    }
+
     /// The route has no rule.
     pub fn is_empty(&self) -> bool {
         self.names().next().is_none()

@@ -106,6 +106,8 @@ problems! {
     BackupUnverified = "backup_unverified", false, Some(0), State;
     /// The program of a node has another format than the cluster, so ring can neither see nor restart its instances.
     NodeFormat = "node_format", true, Some(2), State;
+    /// Data has no backup, and none is scheduled.
+    NoBackup = "no_backup", false, None, State;
 }
 
 /// The data that shows a problem. Each control node has the state, and only the leader measures the others.

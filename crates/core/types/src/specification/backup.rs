@@ -22,6 +22,17 @@ pub enum BackupMode {
 
 words!(BackupMode { Live = "live", Pause = "pause", Dump = "dump" });
 
+/// Why a backup exists, unless it comes from the schedule in a manifest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BackupOrigin {
+    /// A user has requested it. It deletes no other backup, and does not expire.
+    Manual,
+    /// The volume has no policy of its own. Such a backup deletes only others of this origin.
+    Default,
+}
+
+words!(BackupOrigin { Manual = "manual", Default = "default" });
+
 /// Numbers of backups to keep: the newest ones, and the newest of each period in UTC. If all are 0, no backup is deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -151,6 +162,9 @@ impl StoredBackup {
     /// The key of the tag with the identity of the data.
     pub const CONTENT: &str = "content";
 
+    /// The key of the tag with the [`BackupOrigin`].
+    pub const ORIGIN: &str = "origin";
+
     /// The tag of a dump that has probably failed, although its command has succeeded.
     pub const DOUBTFUL: &str = "doubtful";
 
@@ -169,6 +183,10 @@ impl StoredBackup {
     /// The identity of the data. None for migrated data without one.
     pub fn content(&self) -> Option<VolumeId> {
         self.tag(Self::CONTENT)
+    }
+
+    pub fn origin(&self) -> Option<BackupOrigin> {
+        self.tag(Self::ORIGIN)
     }
 
     /// The value of the tag `KEY=VALUE`.

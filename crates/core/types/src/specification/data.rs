@@ -13,19 +13,33 @@ const MOUNTED_DISKS: [&str; 2] = ["/run/media", "/run/mnt"];
 impl MountSpec {
     /// Both mounts write the same data at the same path, as the mounts of one program under two names do.
     pub fn takes_over(&self, old: &Self) -> bool {
-        let is_data = self.is_data_folder() || (self.kind == VolumeKind::Volume && !self.source.is_empty());
-        let both_write = self.permission == Permission::ReadWrite && old.permission == Permission::ReadWrite;
-        is_data && both_write && (self.kind, &self.source, &self.destination) == (old.kind, &old.source, &old.destination)
+        self.holds_data() && old.permission == Permission::ReadWrite && self.is_same_place(old)
     }
 
-    /// A writable path of one host that is neither a socket nor a device. Only the name decides, because all control nodes need
-    /// the same answer before any host has seen the path.
+    /// Both mounts show the same source at the same path.
+    pub fn is_same_place(&self, other: &Self) -> bool {
+        (self.kind, &self.source) == (other.kind, &other.source) && Path::new(&self.destination) == Path::new(&other.destination)
+    }
+
+    /// A named volume or a host folder that the instance writes.
+    pub fn holds_data(&self) -> bool {
+        let is_named = self.kind == VolumeKind::Volume && !self.source.is_empty();
+        self.is_data_folder() || (is_named && self.permission == Permission::ReadWrite)
+    }
+
+    /// A [local folder](Self::is_local_folder) that the instance writes.
     pub fn is_data_folder(&self) -> bool {
+        self.permission == Permission::ReadWrite && self.is_local_folder()
+    }
+
+    /// A path of one host that is neither a socket nor a device. Only the name decides, because all control nodes need the same
+    /// answer before any host has seen the path.
+    pub fn is_local_folder(&self) -> bool {
         let path = Path::new(&self.source);
         let is_below = |folders: &[&str]| folders.iter().any(|folder| path.starts_with(folder));
         let is_socket = || path.extension().is_some_and(|extension| extension == "sock" || extension == "socket");
         let is_transient = || is_socket() || (is_below(&TRANSIENT) && !is_below(&MOUNTED_DISKS));
-        self.kind == VolumeKind::Bind && self.permission == Permission::ReadWrite && !self.shared && !is_transient()
+        self.kind == VolumeKind::Bind && !self.shared && !is_transient()
     }
 }
 
@@ -33,6 +47,14 @@ impl Specification {
     /// The mounts of host folders with data.
     pub fn data_folders(&self) -> impl Iterator<Item = &MountSpec> {
         self.volumes.iter().filter(|mount| mount.is_data_folder())
+    }
+
+    /// The host folders whose contents decide about the node. The node would create a missing one, or the program would fill it.
+    pub fn placing_folders(&self) -> impl Iterator<Item = &str> {
+        let needs_own_nodes = self.most() > 1 && (self.placement.max_per_node.is_some() || !self.ports.is_empty());
+        let has_one_node = self.stays_with_data() && !self.every_node && !needs_own_nodes;
+        let decides = move |mount: &&MountSpec| mount.is_data_folder() || (mount.create && mount.is_local_folder());
+        self.volumes.iter().filter(move |_| has_one_node).filter(decides).map(|mount| mount.source.as_str())
     }
 
     /// Each slot has named volumes of its own, so the instances are members with an identity.
@@ -77,6 +99,7 @@ mod tests {
             rollout_on_change: false,
             shared: false,
             per_replica: false,
+            no_backup: false,
             mode: None,
             upload: None,
             create: false,

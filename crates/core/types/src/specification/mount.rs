@@ -80,6 +80,9 @@ pub struct MountSpec {
     pub per_replica: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<Box<BackupPolicy>>,
+    /// The manifest has `backup: none`, so the data gets no default backups, and their lack is no problem.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_backup: bool,
     /// The permission bits of the file of a config or secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<u32>,

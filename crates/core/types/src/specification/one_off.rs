@@ -154,7 +154,8 @@ impl Specification {
 
     fn add_mount(&mut self, mount: &MountSpec, with_data: bool) {
         let source = mount.volume_of_slot(0).map_or_else(|| mount.source.clone(), |name| name.to_string());
-        let mut mount = MountSpec { source, per_replica: false, rollout_on_change: false, backup: None, ..mount.clone() };
+        let mut mount =
+            MountSpec { source, per_replica: false, rollout_on_change: false, backup: None, no_backup: false, ..mount.clone() };
         if !mount.source.is_empty() && (with_data || !mount.is_writable_data()) {
             // The version of the job can be older than the files in the volume.
             mount.upload = mount.upload.map(|upload| Box::new(Upload { changes: UploadChanges::Ignore, ..*upload }));

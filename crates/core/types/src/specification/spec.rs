@@ -163,7 +163,7 @@ pub struct Specification {
     pub node_group: Option<Name>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub restart_on: RestartOn,
-    /// The anonymous volumes of a slot survive updates.
+    /// The anonymous volumes of a slot survive updates, and the deletion of the worker.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_anonymous: bool,
     /// A stable name answers with the addresses of the instances instead of the virtual IP.
@@ -223,7 +223,7 @@ impl Specification {
             every_node: false,
             node_group: None,
             restart_on: RestartOn::Always,
-            keep_anonymous: false,
+            keep_anonymous: kind == Kind::Worker,
             round_robin: false,
             one_off: None,
         }

@@ -12,6 +12,11 @@ impl Port {
             && self.single_address().zip(other.single_address()).is_none_or(|(a, b)| a == b)
     }
 
+    /// Whether the user has published it on all addresses of the host.
+    pub fn is_public(&self) -> bool {
+        self.host_ip.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
+    }
+
     /// The address, or None if the port is published on all addresses of the host.
     pub(super) fn single_address(&self) -> Option<IpAddr> {
         let address = self.host_ip.parse::<IpAddr>().ok().map(|address| address.to_canonical());

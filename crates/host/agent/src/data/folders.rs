@@ -73,6 +73,11 @@ impl Folders {
         }
     }
 
+    /// A folder that the agent cannot read can have any contents.
+    pub(super) async fn has_contents(&self, path: &Path) -> bool {
+        !self.reader.resolve(path).await.is_ok_and(|folder| folder.is_empty)
+    }
+
     /// Fails if a folder is below the mount point of a missing disk. It precedes the creation of folders, which would fill that one.
     pub(crate) async fn check_disks(&self, workload: &Workload, slot: u32) -> Result<(), RuntimeError> {
         for volume in workload.spec.volumes.iter().filter(|volume| is_watched(volume)) {

@@ -1,4 +1,4 @@
-//! Creates the missing host folders of bind mounts with `create: true`.
+//! The host folders of a new deployment: finds the existing ones, and creates the missing ones of mounts with `create: true`.
 
 use std::io;
 use std::path::{Component, Path};
@@ -8,6 +8,19 @@ use ring_runtime::{RuntimeError, Workload};
 use ring_types::{StartFailure, VolumeKind};
 
 use crate::context::Context;
+
+/// The paths that have contents. A path that the host rules forbid counts as missing, so that the answer reveals nothing about it.
+pub(crate) async fn find_folders(context: &Context, paths: &[String]) -> Vec<String> {
+    let mut found = Vec::new();
+    for path in paths {
+        let Ok(real) = context.path_resolver.resolve(Path::new(path)).await else { continue };
+        let is_allowed = context.rules.paths.as_ref().is_none_or(|paths| paths.allow(&real.to_string_lossy()));
+        if is_allowed && context.folders.has_contents(&real).await {
+            found.push(path.clone());
+        }
+    }
+    found
+}
 
 /// Leaves a path missing if the host rules forbid it, or if the slot has had data there. Later checks report both.
 pub(crate) async fn create_folders(context: &Context, workload: &Workload) -> Result<(), RuntimeError> {

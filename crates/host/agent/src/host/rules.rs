@@ -155,6 +155,7 @@ mod tests {
             rollout_on_change: false,
             shared: false,
             per_replica: false,
+            no_backup: false,
             mode: None,
             upload: None,
             create: false,

@@ -17,7 +17,7 @@ use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
 use crate::context::{Context, NO_NETWORK};
-use crate::data::volumes;
+use crate::data::{find_folders, volumes};
 use crate::instance::health::ProbeResult;
 use crate::instance::instances::Instances;
 use crate::observation::stats::{self, Usage};
@@ -144,6 +144,7 @@ async fn answer(context: &Arc<Context>, instances: &Instances, agent_request: &Q
             | About::MeasureVolumes(_)
             | About::MarkVolume(_)
             | About::ListMarks(_)
+            | About::FindFolders(_)
             | About::Tunnels(_)
             | About::CheckPaths(_)
             | About::Ingress(_)
@@ -183,6 +184,9 @@ async fn answer_for_volumes(context: &Arc<Context>, request: &Question) -> Optio
         About::DeleteVolume(volume) => return Some(delete_volume(context, volume).await),
         About::MeasureVolumes(wanted) => {
             return Some(Ok(answer::About::VolumeSizes(volumes::sizes::answer(context, &wanted.volumes).await)));
+        }
+        About::FindFolders(wanted) => {
+            return Some(Ok(answer::About::Folders(wire::FoundFolders { paths: find_folders(context, &wanted.paths).await })));
         }
         About::MarkVolume(mark) => volumes::marks::write(context, mark).await,
         About::ListMarks(_) => volumes::marks::list(context).await,

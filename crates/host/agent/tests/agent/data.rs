@@ -29,6 +29,7 @@ pub(crate) fn mount(kind: VolumeKind, source: &str) -> MountSpec {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,
@@ -153,6 +154,27 @@ async fn storage_stays_while_an_instance_has_it_or_the_list_is_outdated() {
     let heartbeats = host.plane.state().heartbeats;
     host.plane.wait("more heartbeats", |state| state.heartbeats > heartbeats + 3).await;
     assert_eq!(host.runtime.storage(), all);
+}
+
+#[tokio::test]
+async fn a_restored_cluster_gives_up_only_the_storage_that_it_has_known() {
+    let mut host = host_of(worker(Vec::new())).await;
+    let first = running(&host, 1).await;
+    let volumes = reported(&host, first);
+    keep(&host, &volumes);
+    remove(&host, first).await;
+    complete_a_clean_up(&host, 2).await;
+
+    host.plane.state().incarnation = 1;
+    host.plane.state().kept.clear();
+    restart(&mut host).await;
+    complete_a_clean_up(&host, 3).await;
+    assert_eq!(host.runtime.storage(), names(&volumes));
+
+    keep(&host, &volumes);
+    complete_a_clean_up(&host, 4).await;
+    keep(&host, &AnonymousVolumes::new());
+    host.poll("the deletion of known storage", || host.runtime.storage().is_empty()).await;
 }
 
 #[tokio::test]

@@ -77,6 +77,7 @@ pub(crate) struct State {
     pub(crate) boot: String,
     pub(crate) format: ring_types::DataFormat,
     /// The kept volumes of a complete set.
+    pub(crate) incarnation: u64,
     pub(crate) kept: Vec<String>,
     /// Further fields of each claim.
     pub(crate) claim: ClaimResult,
@@ -385,7 +386,9 @@ impl Plane {
         let control_addresses = vec![self.address.to_string()];
         let node_name = "node-1".into();
         let format = state.format.0;
-        let welcome = Welcome { epoch, heartbeat_interval_ms: 50, control_addresses, node_name, format, ..Welcome::default() };
+        let generation = state.incarnation;
+        let welcome =
+            Welcome { epoch, generation, heartbeat_interval_ms: 50, control_addresses, node_name, format, ..Welcome::default() };
         let kept_volumes = Some(KeptVolumes { names: state.kept.clone() });
         let complete = Assignments { kept_volumes, revision, complete: true, assignments, removed: Vec::new() };
         for message in [Ours::Welcome(welcome), Ours::Assignments(complete)] {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
 use ring_runtime_host::proc;
-use ring_types::{ExitOutcome, InstanceId, StartFailure, UnknownExit};
+use ring_types::{ExitOutcome, InstanceId, Kind, StartFailure, UnknownExit};
 
 use super::resources::VmResources;
 use crate::boot::GuestBoot;
@@ -89,7 +89,7 @@ impl Starter {
             BootSource::Disk(_) => (machine_config::disk_payload(&self.config).map_err(refuse)?, false),
         };
         let dir = self.instances.dir(instance);
-        let exit_behaviour = self.exit_behaviour(&record, &program).await;
+        let exit_behaviour = self.exit_behaviour(&record, &program).await.map_err(refuse)?;
         let (config, own_dir, own_program) = (Arc::clone(&self.config), dir.clone(), program.clone());
         let spawn = move || {
             // An earlier start may have been cancelled.
@@ -127,10 +127,6 @@ impl Starter {
             self.spawn_log_trimmer(instance, process, log_trimmer::start),
         );
         let log_file = recorded.and(created).and(log_file)?;
-        if let Some(warning) = &record.image_volumes.warning {
-            tracing::warn!(%instance, "{warning}");
-            log_file.add_note(ring_runtime::now(), warning.clone()).await;
-        }
         match &record.boot {
             BootSource::Image(_) => {
                 // The machine must listen before the guest can connect.
@@ -233,10 +229,20 @@ impl Starter {
     }
 
     /// If the VMM keeps running after a power-off, ring can distinguish a shutdown from a killed VMM. Versions before 52 do not
-    /// support this.
-    async fn exit_behaviour(&self, record: &InstanceRecord, program: &Path) -> vmm::ExitBehaviour {
-        let disk = matches!(record.boot, BootSource::Disk(_));
-        if disk && self.probe.supports_no_shutdown(program).await { vmm::ExitBehaviour::Stay } else { vmm::ExitBehaviour::End }
+    /// support this, so a killed job would count as completed.
+    async fn exit_behaviour(&self, record: &InstanceRecord, program: &Path) -> Result<vmm::ExitBehaviour, String> {
+        if !matches!(record.boot, BootSource::Disk(_)) {
+            return Ok(vmm::ExitBehaviour::End);
+        }
+        match (self.probe.supports_no_shutdown(program).await, record.spec.kind) {
+            (true, _) => Ok(vmm::ExitBehaviour::Stay),
+            (false, Kind::Worker) => Ok(vmm::ExitBehaviour::End),
+            (false, Kind::Job) => {
+                Err("a job with a disk image needs Cloud Hypervisor 52 or later, because an older one cannot tell \
+                                       its end from a kill; upgrade it on this node, or use an OCI image"
+                    .to_owned())
+            }
+        }
     }
 }
 

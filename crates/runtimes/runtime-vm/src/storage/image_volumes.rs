@@ -21,39 +21,35 @@ const KERNEL_DIRS: [&str; 3] = ["/dev", "/proc", "/sys"];
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ImageVolumes {
     pub(crate) destinations: Vec<String>,
-    /// Tells the user that a restart can lose data. It becomes the first line of the output.
-    pub(crate) warning: Option<String>,
 }
 
 impl ImageVolumes {
-    /// A host that cannot share directories runs the image with a warning, because many images declare only caches. It fails
-    /// if the slot already has such a volume, or if the configuration names a `virtiofsd`.
+    /// A worker does not start on a host that would keep its volumes in memory, unless its manifest gives them up.
     pub(crate) async fn plan(config: &SharesConfig, workload: &Workload, image: &RootImage) -> Result<Self, RuntimeError> {
         let declared = image.volumes.iter().flatten();
         // The volumes of the slot count too, because the declarations of a cached image can be unknown.
         let destinations = uncovered(declared.chain(workload.data.slot_volumes.keys()), &workload.spec.volumes);
         let name = &workload.spec.image;
         // The volumes of a job end with its instance anyway.
-        let without_volumes =
-            |warning| Self { destinations: Vec::new(), warning: (workload.spec.kind == Kind::Worker).then_some(warning) };
-        if destinations.is_empty() && image.volumes.is_none() {
-            return Ok(without_volumes(format!(
-                "this node has cached image '{name}' without its list of volumes, and cannot fetch the list, so a restart \
-                 loses the files in a VOLUME of the image; mount a volume there, or make the image available to the node again"
-            )));
+        let needs_volumes = workload.spec.kind == Kind::Worker && workload.spec.stays_with_data();
+        let refuse = |message: String| {
+            let cache = "if it has only a cache there, write on_node_loss: reschedule";
+            Err(RuntimeError::start(StartFailure::FileSystem, format!("{message}; {cache}")))
+        };
+        if destinations.is_empty() && image.volumes.is_none() && needs_volumes {
+            return refuse(format!(
+                "this node has cached image '{name}' without its list of volumes, so a restart could lose the files in a VOLUME; \
+                 make the image available to the node again"
+            ));
         }
         if destinations.is_empty() {
             return Ok(Self::default());
         }
-        let Err(reason) = shares::check_host(config).await else { return Ok(Self { destinations, warning: None }) };
-        let paths = destinations.join(", ");
-        if config.program.is_some() || destinations.iter().any(|path| workload.slot_volume(path).is_some()) {
-            let message = format!("cannot mount the VOLUME {paths} of image '{name}': {reason}");
-            return Err(RuntimeError::start(StartFailure::FileSystem, message));
+        let Err(reason) = shares::check_host(config).await else { return Ok(Self { destinations }) };
+        if needs_volumes || config.program.is_some() || destinations.iter().any(|path| workload.slot_volume(path).is_some()) {
+            return refuse(format!("cannot mount the VOLUME {} of image '{name}': {reason}", destinations.join(", ")));
         }
-        Ok(without_volumes(format!(
-            "the VOLUME {paths} of image '{name}' is in the memory of the guest, so a restart loses its files: {reason}"
-        )))
+        Ok(Self::default())
     }
 
     /// Appends the mounts, so that those of the specification keep their numbers.
@@ -75,6 +71,7 @@ pub(crate) fn anonymous_mount(destination: &str) -> MountSpec {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,

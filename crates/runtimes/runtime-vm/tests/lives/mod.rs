@@ -117,6 +117,7 @@ fn etc() -> MountSpec {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,

@@ -57,6 +57,7 @@ fn volume(kind: VolumeKind, source: &str, destination: &str) -> MountSpec {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,

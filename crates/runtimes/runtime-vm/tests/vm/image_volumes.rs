@@ -112,7 +112,7 @@ async fn an_instance_with_the_record_of_an_earlier_release_is_adopted_unchanged(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_virtiofsd_a_new_slot_gets_a_warning_and_a_slot_with_data_does_not_start() {
+async fn without_virtiofsd_a_worker_with_a_volume_does_not_start() {
     if !can_boot() {
         return;
     }
@@ -120,14 +120,14 @@ async fn without_virtiofsd_a_new_slot_gets_a_warning_and_a_slot_with_data_does_n
     let (_, volumes) = append_row(&world, &world.open().await, &AnonymousVolumes::new()).await;
     (world.config.shares.program, world.config.shares.search) = (None, Vec::new());
     let runtime = world.open().await;
-    let (lines, none) = append_row(&world, &runtime, &AnonymousVolumes::new()).await;
-    let warning = "[ring: the VOLUME /db of image 'test:1' is in the memory of the guest, so a restart loses its files: ";
-    assert!(lines[0].starts_with(warning) && lines[0].contains("install virtiofsd"), "{lines:?}");
-    assert_eq!(lines[1..], ["seed", "row"]);
-    assert!(none.is_empty());
-    let refused = runtime.prepare(&worker(&world, "true", &volumes)).await.unwrap_err();
-    assert_eq!(refused.kind, RuntimeErrorKind::Start(StartFailure::FileSystem));
-    assert!(refused.message.contains("VOLUME /db") && refused.message.contains("install virtiofsd"), "{refused}");
+    for volumes in [AnonymousVolumes::new(), volumes] {
+        let refused = runtime.prepare(&worker(&world, "true", &volumes)).await.unwrap_err();
+        assert_eq!(refused.kind, RuntimeErrorKind::Start(StartFailure::FileSystem));
+        assert!(refused.message.contains("VOLUME /db") && refused.message.contains("install virtiofsd"), "{refused}");
+    }
+    let mut cache = worker(&world, "true", &AnonymousVolumes::new());
+    std::sync::Arc::make_mut(&mut cache.spec).reschedule_with_data = true;
+    runtime.prepare(&cache).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -142,12 +142,12 @@ async fn a_broken_configured_virtiofsd_fails_the_start() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn unknown_volumes_of_a_cached_image_cause_a_warning() {
+async fn a_worker_does_not_start_from_a_cached_image_with_unknown_volumes() {
     if !can_boot() {
         return;
     }
     let mut world = world();
     world.image_volumes = None;
-    let (lines, _) = append_row(&world, &world.open().await, &AnonymousVolumes::new()).await;
-    assert!(lines[0].starts_with("[ring: this node has cached image 'test:1' without its list of volumes"), "{lines:?}");
+    let refused = world.open().await.prepare(&worker(&world, "true", &AnonymousVolumes::new())).await.unwrap_err();
+    assert!(refused.message.contains("has cached image 'test:1' without its list of volumes"), "{refused}");
 }

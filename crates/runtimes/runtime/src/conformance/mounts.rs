@@ -40,6 +40,7 @@ pub fn volume(kind: VolumeKind, source: &str, destination: &Path, permission: Pe
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,

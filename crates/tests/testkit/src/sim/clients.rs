@@ -171,6 +171,7 @@ impl Sim {
                 rollout_on_change: false,
                 shared: false,
                 per_replica: false,
+                no_backup: false,
                 mode: None,
                 upload: None,
                 create: false,

@@ -15,7 +15,7 @@ use super::input::{self, Input, check_size};
 use super::loaded::{ComposeProject, LoadedManifest};
 use super::local_files;
 use super::merge::{self, LoadedFile};
-use super::missing_files::file_names;
+use super::release::file_names;
 use super::sources::Resolver;
 use crate::amounts::counted;
 use crate::context::Context;

@@ -3,13 +3,11 @@
 pub(crate) mod compose;
 pub(crate) mod files;
 pub(super) mod image_tags;
-mod image_volumes;
 pub(crate) mod input;
 pub(crate) mod load;
 pub(crate) mod loaded;
 mod local_files;
 mod merge;
-pub(crate) mod missing_files;
 mod open_ends;
 mod ports;
 pub(crate) mod prepare;
@@ -26,7 +24,7 @@ use clap::Args;
 use ring_api::client::{ApplyOptions, Client};
 use ring_api::manifest::Manifest;
 use ring_api::model::{AppliedRelease, ApplyReply, Deployment, Outdated, Warning};
-use ring_types::{Kind, Span};
+use ring_types::{ConsequenceKind, Kind, Span};
 
 use files::ManifestArgs;
 use load::Needs;
@@ -45,6 +43,7 @@ use super::wait::{ReleaseId, START_TIMEOUT, Until, Wait, WaitEnd, WaitTarget};
 use crate::context::Context;
 use crate::error::{CliError, Exit};
 use crate::format::{Format, ListFormat};
+use crate::losses::print_consequences;
 use crate::output::{Reply, print_note, print_warning};
 use crate::resolve::Named;
 use crate::time::parse_duration;
@@ -77,7 +76,7 @@ pub(crate) struct ApplyArgs {
     rerun: bool,
     #[command(flatten)]
     release: ReleaseArgs,
-    /// Do not ask if a file of the last release is missing
+    /// Accept that a file of the last release is missing; the same as --accept file-omitted
     #[arg(short, long)]
     yes: bool,
     /// Text for the history of the release, such as a commit
@@ -121,11 +120,10 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
         print_request(&args, &loaded)?;
         return Ok(offline_reply(&loaded.manifest));
     }
-    let client = context.client()?;
+    let client = context.client()?.accepting(args.yes.then(|| ConsequenceKind::FileOmitted.into()));
     if let Some(project) = &loaded.project {
         project::check_namespace(context, &client, project).await?;
     }
-    missing_files::check(&client, &loaded, args.yes || args.dry_run).await?;
     if args.dry_run {
         prepare::for_plan(&client, &mut loaded, &options, builds).await?;
         print_request(&args, &loaded)?;
@@ -151,7 +149,6 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
     if args.wait && result.is_ok() {
         open_ends::warn(&loaded, &end.deployments);
     }
-    image_volumes::warn(&client, &loaded, reply, &end.deployments).await;
     if loaded.project.is_some() {
         ports::print_ports(&client, &end.deployments, print_line).await?;
     }
@@ -294,6 +291,7 @@ fn print_applied(manifest: &Manifest, reply: &ApplyReply, print_line: PrintLine)
     for line in warnings.collect::<BTreeSet<_>>() {
         print_warning(&line);
     }
+    print_consequences(&reply.consequences);
     for applied in &reply.deployments {
         print_line(&format!("deployment {} {} (id {})", full_name(applied), applied.outcome, applied.id))?;
     }

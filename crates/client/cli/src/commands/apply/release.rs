@@ -1,5 +1,7 @@
 //! The options of `ring apply` and `ring diff` that concern a release.
 
+use std::path::Path;
+
 use clap::Args;
 use ring_api::client::{ApplyOptions, Client};
 use ring_api::manifest::Manifest;
@@ -10,13 +12,15 @@ use super::loaded::LoadedManifest;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 
+/// A release stores no more names.
+const MAX_FILES: usize = 64;
+
 #[derive(Debug, Args)]
 pub(crate) struct ReleaseArgs {
     /// Name of the release; replaces the name in the field `release` of the manifest
     #[arg(long, value_name = "NAME")]
     release: Option<Name>,
-    /// Delete the deployments that have left the manifest, when the release has succeeded; named volumes stay, but
-    /// anonymous ones are deleted
+    /// Delete the deployments that have left the manifest, when the release has succeeded; their data stays
     #[arg(long)]
     prune: bool,
     /// Use the images that the deployments of the same names run in this namespace, without a build or an upload
@@ -54,6 +58,13 @@ impl ReleaseArgs {
         }
         Ok(options)
     }
+}
+
+/// Folders are omitted, because each run of a pipeline can have another one. Empty for a large number of files.
+pub(super) fn file_names(paths: &[String]) -> Vec<String> {
+    let name =
+        |path: &String| Path::new(path).file_name().map_or_else(|| path.clone(), |name| name.to_string_lossy().into_owned());
+    paths.iter().filter(|_| paths.len() <= MAX_FILES).map(name).collect()
 }
 
 fn set_name(manifest: &mut Manifest, name: &Name) -> Result<(), CliError> {
@@ -113,7 +124,6 @@ pub(super) fn applied_lines(release: &AppliedRelease) -> Vec<String> {
         let fate =
             if one.effect == ReleaseEffect::Kept { "it stays without --prune" } else { "ring deletes it after the success" };
         format!("{} {namespace}/{} has left the manifest; {fate}", one.object, one.name)
-            + &one.warnings.iter().flat_map(|text| ["; ", &text.text]).collect::<String>()
     });
     [format!("release {number} of {namespace}/{name} {outcome}")].into_iter().chain(left).collect()
 }

@@ -1,7 +1,7 @@
 //! The result of `ring apply` for programs.
 
 use ring_api::model::{Applied, AppliedRelease, ApplyReply, Deployment, Outdated, Release};
-use ring_types::ReleaseStatus;
+use ring_types::{Consequence, ReleaseStatus};
 use serde::Serialize;
 
 use crate::commands::wait::WaitEnd;
@@ -31,6 +31,8 @@ pub(super) fn line_printer(format: Option<Format>) -> PrintLine {
 struct ApplyResult<'a> {
     deployments: Vec<AppliedDeployment<'a>>,
     outdated: &'a [Outdated],
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    consequences: &'a [Consequence],
     revision: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     release: Option<ReleaseResult<'a>>,
@@ -80,7 +82,13 @@ pub(super) fn print_result(format: Option<Format>, reply: &ApplyReply, end: &Wai
         let (status, message) = end.release.as_ref().map(|release| (release.status, release.message.as_str())).unzip();
         let with_end = |applied| ReleaseResult { applied, status, message, rollback: end.rollback.as_ref() };
         let release = reply.release.as_ref().map(with_end);
-        let result = ApplyResult { deployments, outdated: &reply.outdated, revision: reply.revision, release };
+        let result = ApplyResult {
+            deployments,
+            outdated: &reply.outdated,
+            consequences: &reply.consequences,
+            revision: reply.revision,
+            release,
+        };
         ObjectView(result).render(format, stdout_info())?
     };
     if text.is_empty() { Ok(()) } else { print_data(&text) }

@@ -4,11 +4,14 @@ mod cluster;
 mod problems;
 mod target;
 
+use std::time::Instant;
+
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
 use ring_api::model::{Backup, CreateBackup, DeleteBackups};
-use ring_types::BackupMode;
+use ring_types::{BackupMode, Name};
 
+use super::nested_volumes;
 use super::resource::Purpose;
 use super::transfer_wait::WaitArgs;
 use super::unread_targets::warn_of_unread;
@@ -26,10 +29,9 @@ pub(super) use problems::backup_problems;
 /// `ring backup`
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
-    /// Back up a volume now
+    /// Back up a volume now, and the volumes that are mounted inside it
     ///
-    /// The field `backup` of the mount has the defaults, the schedule and the retention. Restore a backup with `ring volume
-    /// restore`.
+    /// Such a backup deletes no other, and stays until `ring backup delete`. Restore it with `ring volume restore`.
     Create(Create),
     /// List the backups of a volume, also of a deleted one, oldest first
     #[command(visible_alias = "ls")]
@@ -68,7 +70,7 @@ pub(crate) struct Create {
     #[command(flatten)]
     repository: Repository,
     /// live copies files while they change, pause freezes the instances for the last changes, and dump stores the output of the
-    /// command in the manifest [default: the mode of the mount]
+    /// command in the manifest [default: the mode of the mount, or pause]
     #[arg(long, value_parser = enum_parser(BackupMode::ALL, BackupMode::as_str))]
     mode: Option<BackupMode>,
     #[command(flatten)]
@@ -111,14 +113,7 @@ pub(crate) struct Key {
 
 pub(crate) async fn run(client: &Client, command: BackupCommand) -> Result<Reply, CliError> {
     match command {
-        BackupCommand::Create(Create { repository, mode, wait }) => {
-            let (namespace, name) = repository.volume.names(client, Purpose::Use).await?;
-            let mut request = CreateBackup::default();
-            (request.target, request.mode) = (repository.target, mode);
-            let transfer = client.create_backup(&namespace, &name, &request).await?;
-            super::nested_volumes::warn_in_command(client, &namespace, &name).await;
-            wait.follow(client, transfer).await
-        }
+        BackupCommand::Create(args) => create(client, args).await,
         BackupCommand::List(List { repository, node, output }) => {
             let (namespace, name) = repository.volume.names(client, Purpose::Use).await?;
             let (target, node) = (repository.target.as_deref(), node.as_deref());
@@ -149,6 +144,23 @@ pub(crate) async fn run(client: &Client, command: BackupCommand) -> Result<Reply
         BackupCommand::Target(command) => target::run(client, command).await,
         BackupCommand::Cluster(args) => cluster::run(client, args).await,
     }
+}
+
+async fn create(client: &Client, Create { repository, mode, wait }: Create) -> Result<Reply, CliError> {
+    let (namespace, name) = repository.volume.names(client, Purpose::Use).await?;
+    let (mut request, begin) = (CreateBackup::default(), Instant::now());
+    (request.target, request.mode) = (repository.target, mode);
+    let back_up = async |name: &Name, request: &CreateBackup| {
+        let start = async || client.create_backup(&namespace, name, request).await;
+        wait.since(begin).start_after_backups(client, namespace.as_str(), start).await
+    };
+    let mut reply = back_up(&name, &request).await?;
+    // The command of a dump belongs to one mount.
+    request.mode = mode.filter(|mode| *mode != BackupMode::Dump);
+    for inner in nested_volumes::inside(client, &namespace, &name).await {
+        reply = back_up(&inner, &request).await?;
+    }
+    Ok(reply)
 }
 
 fn export_line(variable: &str, value: &str) -> String {

@@ -15,6 +15,8 @@ use crate::output::Reply;
 pub(crate) enum TargetCommand {
     /// Add an S3-compatible bucket or a folder as a target
     ///
+    /// The first target gets hourly snapshots of the cluster, and hourly backups of each named volume without a policy.
+    ///
     /// A folder must exist on each host that writes or reads backups. Use one below the mount of a file server, because one on the
     /// disk of a host is lost together with that host.
     Create(Create),
@@ -79,13 +81,17 @@ async fn create(client: &Client, Create { name, location, replace }: Create) -> 
     }
     (request.name, request.replace, request.path) = (name.to_string(), replace, location.path);
     (request.endpoint, request.bucket, request.prefix) = (location.endpoint, location.bucket, location.prefix);
-    let place = client.create_backup_target(&request).await?.location;
+    let target = client.create_backup_target(&request).await?;
     if replace {
-        return Ok(Reply::line(format!("backup target {name} set to {place}")));
+        return Ok(Reply::line(format!("backup target {name} set to {}", target.location)));
     }
-    Ok(Reply::line(format!("backup target {name} created at {place}"))
-        .note(format!(
-            "back up a volume with this field in its mount: backup: {{target: {name}, mode: pause, schedule: '@daily'}}"
-        ))
-        .note(format!("back up the cluster state with: ring backup cluster --target {name} --schedule @hourly")))
+    let reply = Reply::line(format!("backup target {name} created at {}", target.location));
+    let policy = format!("backup: {{target: {name}, mode: pause, schedule: '*/5 * * * *', keep: {{hourly: 24, daily: 7}}}}");
+    if target.snapshots.is_none() {
+        return Ok(reply.note(format!("to back up a volume there, add this field to its mount: {policy}")));
+    }
+    Ok(reply
+        .note("ring now saves the cluster and each named volume there every hour; `backup: none` in a mount opts out")
+        .note(format!("to lose at most minutes of a database, add this field to its mount: {policy}"))
+        .note("keep a copy of the secret key outside the cluster, because no backup can be read without it"))
 }

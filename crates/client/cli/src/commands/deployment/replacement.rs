@@ -9,6 +9,7 @@ use super::lookup::DeploymentArg;
 use crate::commands::explain::summary;
 use crate::commands::wait::{Until, Wait, WaitTarget};
 use crate::error::CliError;
+use crate::losses::print_consequences;
 use crate::output::{Reply, print_data, print_warning};
 use crate::time::parse_duration;
 
@@ -31,6 +32,7 @@ pub(crate) async fn report_replacement(
     reply: ApplyReply,
     details: &[String],
 ) -> Result<Reply, CliError> {
+    print_consequences(&reply.consequences);
     let mut watched = Vec::new();
     for applied in &reply.deployments {
         let name = format!("{}/{}", applied.namespace, applied.name);

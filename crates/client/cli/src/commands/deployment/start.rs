@@ -75,6 +75,7 @@ async fn start(client: &Client, args: &Start, reference: &str) -> Result<WaitTar
         (true, None) => format!("deployment {name} starts"),
     })?;
     reply.deployments.iter().flat_map(|one| &one.warnings).for_each(|warning| print_warning(warning));
+    reply.consequences.iter().for_each(|one| print_warning(&format!("{}; {}", one.loss, one.safe_way)));
     Ok((deployment.id, name))
 }
 

@@ -3,16 +3,16 @@
 use clap::Args;
 use ring_api::client::Client;
 use ring_api::model::{AbortRelease, PromoteRelease, Release, ReleaseReply, RollbackRelease};
-use ring_types::{ReleaseStatus, Span};
+use ring_types::{ConsequenceKind, ReleaseStatus, Span};
 
 use super::lookup::{History, ReleaseArg};
-use crate::commands::apply::missing_files;
 use crate::commands::explain::{succeeded, summary};
 use crate::commands::plan::ChangesView;
 use crate::commands::resource::Purpose;
 use crate::commands::wait::{Until, Wait};
 use crate::error::CliError;
 use crate::format::{Format, OutputArgs};
+use crate::losses::{planned_line, print_consequences};
 use crate::output::{Reply, View, print_data, print_warning, stdout_info};
 use crate::resolve::Named;
 use crate::time::{format_time, parse_duration};
@@ -45,11 +45,10 @@ pub(crate) struct Rollback {
     /// Text for the history
     #[arg(long, value_name = "TEXT")]
     note: Option<String>,
-    /// Delete the deployments that the restored release lacks, when the rollback has succeeded; named volumes stay, but
-    /// anonymous ones are deleted
+    /// Delete the deployments that the restored release lacks, when the rollback has succeeded; their data stays
     #[arg(long)]
     prune: bool,
-    /// Do not ask if the restored release lacks a file of the current one
+    /// Accept that the restored release lacks a file of the current one; the same as --accept file-omitted
     #[arg(short, long)]
     yes: bool,
     /// Show the changes without making them
@@ -84,24 +83,10 @@ pub(super) async fn rollback(client: &Client, args: Rollback) -> Result<Reply, C
     let mut body = RollbackRelease::default();
     (body.to, body.note, body.prune) = (args.to, args.note.unwrap_or_default(), args.prune);
     (body.if_release, body.dry_run) = (args.change.if_release, args.dry_run);
-    check_files(client, &history, &body, args.yes).await?;
+    let client = &client.clone().accepting(args.yes.then(|| ConsequenceKind::FileOmitted.into()));
     let reply = client.rollback_release(&history.newest.namespace, &history.newest.name, &body).await?;
     let heading = return_heading("rollback", &history, &reply);
     report(client, &args.change, &history, reply, heading).await
-}
-
-/// The leader selects the target, so a dry run has to name it. Its error is left to the rollback.
-async fn check_files(client: &Client, history: &History, body: &RollbackRelease, is_confirmed: bool) -> Result<(), CliError> {
-    let History { newest, kept } = history;
-    let lacking = |target: &Release| missing_files::describe(newest, &target.files, &format!("release {}", target.number));
-    if kept.iter().all(|one| lacking(one).is_none()) {
-        return Ok(());
-    }
-    let mut dry_run = body.clone();
-    dry_run.dry_run = true;
-    let target = client.rollback_release(&newest.namespace, &newest.name, &dry_run).await.ok().and_then(|reply| reply.to);
-    let Some(warning) = kept.iter().find(|one| Some(one.number) == target).and_then(lacking) else { return Ok(()) };
-    missing_files::warn_or_ask(&warning, is_confirmed || body.dry_run, "show the changes with --dry-run")
 }
 
 pub(super) async fn abort(client: &Client, args: Abort) -> Result<Reply, CliError> {
@@ -158,8 +143,10 @@ async fn report(
     let mut view =
         ChangesView { heading, namespace: history.newest.namespace.clone(), changes: reply.changes.clone(), object: reply };
     if view.object.release.is_none() {
-        return Ok(Reply::view(view, format).note("dry run: nothing was changed"));
+        let lines: Vec<_> = view.object.consequences.iter().map(planned_line).collect();
+        return Ok(lines.into_iter().fold(Reply::view(view, format), Reply::note).note("dry run: nothing was changed"));
     }
+    print_consequences(&view.object.consequences);
     if !args.wait {
         return Ok(Reply::view(view, format));
     }

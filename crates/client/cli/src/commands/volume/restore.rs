@@ -84,7 +84,7 @@ pub(super) async fn run(client: &Client, args: Restore) -> Result<Reply, CliErro
         (client.restore_volume(&namespace, &name, &request), (request.target.as_deref(), request.node.as_deref()));
     let transfer =
         if request.backup.is_some() { start.await? } else { warn_of_unread(client, (&namespace, &name), place, start).await? };
-    crate::commands::nested_volumes::warn_in_command(client, &namespace, &name).await;
+    crate::commands::nested_volumes::warn_in_restore(client, &namespace, &name).await;
     args.wait.follow(client, transfer).await
 }
 
@@ -113,20 +113,12 @@ async fn select_backup(client: &Client, args: &Restore, status: &VolumeStatus, n
             .map(|own| format!(" in target '{}'; for a folder, mount its disk, or name another --node", own.target));
         format!("no backup{}", known.unwrap_or_default())
     })?;
-    let is_unsafe = newest.mode == Some(BackupMode::Live) && status.backup_mode.is_some_and(|mode| mode != BackupMode::Live);
-    let others = [
-        (
-            "the newest backup is a live copy, unlike those of the policy",
-            all.iter().rfind(|one| is_unsafe && one.mode == status.backup_mode),
-        ),
-        (
-            "other data that the volume once had has backups too",
-            all.iter().rfind(|one| one.content != newest.content && one.mode.is_some()),
-        ),
-    ];
-    for (cause, other) in others.into_iter().filter_map(|(cause, other)| Some((cause, other?))) {
+    if let Some(other) = all.iter().rfind(|one| one.content != newest.content && one.mode.is_some()) {
         let (id, time) = (short_backup_id(&other.id), format_time(other.created_at));
-        print_note(&format!("{namespace}/{name}: {cause}; for that of {time}, name the volume and add --backup {id}"));
+        print_note(&format!(
+            "{namespace}/{name}: other data that the volume once had has backups too; for that of {time}, name the volume and add \
+             --backup {id}"
+        ));
     }
     if newest.mode == Some(BackupMode::Dump) {
         let command = format!("ring volume restore {namespace}/{name} --backup {} --to {name}-dump", short_backup_id(&newest.id));

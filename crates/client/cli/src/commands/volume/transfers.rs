@@ -32,7 +32,7 @@ pub(super) async fn start_move(client: &Client, args: Move) -> Result<Reply, Cli
     let volume = args.volume.find(client, Purpose::Use).await?;
     let mut request = MoveVolume::default();
     (request.node, request.max_downtime) = (args.node, args.max_downtime);
-    args.wait.follow(client, client.move_volume(volume.id, &request).await?).await
+    args.wait.start_after_backups(client, &volume.namespace, async || client.move_volume(volume.id, &request).await).await
 }
 
 pub(super) async fn cancel(client: &Client, args: VolumeArg) -> Result<Reply, CliError> {

@@ -6,20 +6,28 @@ use ring_api::model::{
     PlannedNamespace, WarningKind,
 };
 use ring_planner::{Preview, preview};
-use ring_state::{Command, Deployment, DeploymentChange, DeploymentOutcome, Entry, ReleasePreview, Reply, State, Strategy};
-use ring_types::{Name, Revision};
+use ring_state::{
+    Command, Deployment, DeploymentChange, DeploymentOutcome, Entry, ReleasePreview, Reply, State, Strategy, consequences,
+};
+use ring_types::{Consequence, Name, Revision};
 
 use super::{apply_outcome, data_warnings, namespaces};
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
+use crate::routes::outlook::in_order;
 use crate::routes::volumes::warnings as volume_warnings;
 use crate::view::differences::{changed_fields, changed_files, changed_password, contents, new_fields, stored_contents};
 use crate::view::field_changes::{added, changes};
 use crate::view::release_changes::applied_release;
 use crate::{clock, view};
 
-/// Applies `command` to a copy of `before` and describes the result.
-pub(super) fn plan(before: &State, manifest: &Manifest, request: &RequestContext, command: Command) -> Result<PlanReply> {
+/// Applies `command` to a copy of `before` and describes the result. `found` are the consequences that the state cannot show.
+pub(super) fn plan(
+    before: &State,
+    manifest: &Manifest,
+    request: &RequestContext,
+    (command, found): (Command, Vec<Consequence>),
+) -> Result<PlanReply> {
     let (after, outcomes, release) = apply_to_copy(before, request, command)?;
     let changed = |outcome: &&DeploymentOutcome| outcome.outcome != DeploymentChange::Unchanged;
     let ids: Vec<_> = outcomes.iter().filter(changed).map(|outcome| outcome.id).collect();
@@ -36,6 +44,7 @@ pub(super) fn plan(before: &State, manifest: &Manifest, request: &RequestContext
         release,
         reruns: false,
         complete_apply: true,
+        consequences: in_order([consequences(before, &after), found].concat()),
     })
 }
 
@@ -102,7 +111,7 @@ fn deployment(
     let how = manner(outcome.outcome, then.and_then(|then| then.rollout).map(|rollout| rollout.strategy));
     let rolling = then.filter(|_| how == Some(Manner::Rolling));
     let mut warnings = super::warnings(before, manifest, entry, outcome.outcome);
-    warnings.extend(then.and_then(|new| data_warnings::discarded(before, new)));
+    warnings.extend(then.into_iter().flat_map(|new| data_warnings::requested_risks(before, new)));
     warnings.extend(volume_warnings::after_apply(after, spec, manifest.deployments.iter().map(|other| &other.spec)));
     warnings.add(WarningKind::Placement, current.and_then(|_| data_warnings::ties(spec)));
     warnings.add(WarningKind::Update, rolling.and_then(canary));

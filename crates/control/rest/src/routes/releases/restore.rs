@@ -1,7 +1,6 @@
 //! The rollback and the abort of a release. Both restore a stored release, so they need the rights for an apply of its contents.
 
 use axum::extract::State as Shared;
-use futures::future::join_all;
 use ring_api::model::{self, ReleaseObject, ReleaseReply};
 use ring_state::{AbortRelease, Release, ReleaseCommand, ReleaseMember, ReleasePreview, ReleaseTarget, RollbackRelease, State};
 use ring_store::Committed;
@@ -15,7 +14,7 @@ use crate::auth::{self, Caller, Resource, Verb};
 use crate::body::{Body, Json};
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
-use crate::routes::volumes::warnings::unused_backups;
+use crate::routes::outlook::Outlook;
 use crate::{App, clock};
 
 /// The routes of this file, grouped by path.
@@ -103,24 +102,20 @@ impl Restore {
         let preview = state.preview_release(command.clone(), clock::now())?;
         self.check(&command, &preview)?;
         let mut changes = restored::changes(state, newest, &preview, caller);
-        let members = restored::release(&preview).into_iter().flat_map(|release| &release.members).filter(|one| !one.runs_once());
-        let checks: Vec<_> =
-            members.map(async |one| (&one.spec.name, unused_backups(app, caller, state, &one.spec).await)).collect();
-        for (name, warnings) in join_all(checks).await {
-            if let Some(change) =
-                changes.iter_mut().find(|one| one.object == ReleaseObject::Deployment && one.name == name.as_str())
-            {
-                change.warnings.extend(warnings);
-            }
+        let mut outlook = Outlook::of_change(app, caller, (state, &preview.after), &preview.outcome.deployments).await;
+        for change in changes.iter_mut().filter(|one| one.object == ReleaseObject::Deployment) {
+            change.warnings.extend(outlook.take_warnings(&change.name));
         }
         let mut reply = ReleaseReply::default();
         if *dry_run {
             (reply.from, reply.revision) = (newest.number, state.revision().0);
             reply.to = restored::release(&preview).and_then(|release| release.rollback_to);
         } else {
+            request.check(state, &outlook.consequences)?;
             reply = history.reply(app, state, app.commit(request, command.into()).await?).await?;
         }
         reply.changes = changes;
+        reply.consequences = outlook.consequences;
         Ok(reply)
     }
 

@@ -9,7 +9,7 @@ use ring_types::Name;
 
 use crate::auth::Caller;
 use crate::routes::restart_rollback::unknown_digest;
-use crate::routes::{data_warnings, removals, stale_nodes};
+use crate::routes::{data_warnings, stale_nodes};
 use crate::view::differences::changed_files;
 use crate::view::release_changes::{Version, change, config_change, deployment_change, left_members};
 
@@ -71,7 +71,6 @@ fn update(before: &State, after: &State, outcome: &DeploymentOutcome) -> Option<
     if let Some(old) = old {
         change.fields.extend(changed_files((before, old), (after, new)));
     }
-    change.warnings.add(WarningKind::Removal, removals::warnings(before, &new.spec));
     change.warnings.add(WarningKind::Placement, stale_nodes::warning(before, &new.spec, outcome.outcome));
     if matches!(outcome.outcome, DeploymentChange::Restored(_)) {
         change
@@ -84,9 +83,8 @@ fn update(before: &State, after: &State, outcome: &DeploymentOutcome) -> Option<
             change.fields.push(FieldChange { path: "replicas".to_owned(), from: from.into(), to: to.into() });
         }
     } else if before.deployment(new.id).is_none() {
-        change.warnings.extend(data_warnings::discarded(before, new));
+        change.warnings.extend(data_warnings::requested_risks(before, new));
         change.warnings.add(WarningKind::Image, unknown_digest(after, new.id));
-        change.warnings.add(WarningKind::AnonymousVolume, data_warnings::starts_empty(before, new));
     }
     Some(change)
 }

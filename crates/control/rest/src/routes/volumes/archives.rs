@@ -18,7 +18,7 @@ use ring_volume_coordinator::{IMPORT_REPORT_INTERVAL, new_data, stream_request, 
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
-use super::destination::{NewTransfer, select_runtime};
+use super::destination::{NewTransfer, StartedTransfer, select_runtime};
 use super::lookup::{VolumeName, holder, subject, unsuitable};
 use crate::auth::{Caller, Resource, Verb};
 use crate::body::Id;
@@ -98,7 +98,7 @@ async fn import_volume(
     let request = RequestContext::new(ring_ca::ids::random_request_id(), request.1);
     let new = NewTransfer { request: &request, namespace: &namespace, name: &name, work: TransferWork::Import };
     let node = new.select_node(&state, query::value(&query, "node").as_deref(), None, Some(runtime))?;
-    let (state, transfer) = new.start(&app, node).await?;
+    let StartedTransfer { state, transfer, .. } = new.start(&app, node).await?;
     let volume = transfer.volumes.first().map(|copy| new_data(&transfer, copy)).unwrap_or_default();
     let (id, start) =
         (transfer.id, stream_request(volume, Work::Import(NewData { runtime: runtime.to_string(), disk_bytes: 0 })));

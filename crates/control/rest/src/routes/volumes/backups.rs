@@ -7,7 +7,7 @@ use ring_api::problem::Problem;
 use ring_api::query;
 use ring_planner::backups::backup_work;
 use ring_state::AuditObject;
-use ring_types::{BackupLocation, BackupMode, BackupPolicy, Retention, Rule, StoredBackup};
+use ring_types::{BackupLocation, BackupMode, BackupOrigin, BackupPolicy, Retention, Rule, StoredBackup};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -15,7 +15,6 @@ use super::catalogue::{list, select_target};
 use super::choice::Choice;
 use super::destination::NewTransfer;
 use super::lookup::{VolumeName, cluster, holder, subject, unsuitable};
-use super::transfers::find;
 use crate::auth::Caller;
 use crate::body::{Body, Json};
 use crate::commit::RequestContext;
@@ -44,14 +43,13 @@ async fn list_backups(
     Ok(Json(Choice::read(&app, &caller, &state, &volume, (target.as_deref(), node.as_deref())).await?.view(&state)))
 }
 
-/// Starts a backup. With another target or mode than in the policy of the volume, it deletes no older backup.
+/// Starts a manual backup. It deletes no other backup, and no retention deletes it.
 #[utoipa::path(post, path = "/backups/{namespace}/{name}", tag = "backups", request_body = CreateBackup,
     params(("namespace" = String, Path), ("name" = String, Path), ("idempotency-key" = Option<String>, Header)),
     responses((status = 200, body = Transfer), (status = 404, body = Problem), (status = 409, body = Problem),
         (status = 422, body = Problem)))]
 async fn create_backup(
     Shared(app): Shared<App>,
-    caller: Caller,
     request: RequestContext,
     names: VolumeName,
     Body(body): Body<CreateBackup>,
@@ -62,22 +60,17 @@ async fn create_backup(
     let (node, target) = (holder(volume)?, select_target(&state, &names, body.target.as_deref())?.name.to_string());
     let policy = match (state.backup_policy(namespace, name), body.mode) {
         (Some((_, own)), mode) if mode.is_none_or(|mode| mode == own.mode) => {
-            BackupPolicy { keep: if own.target == target { own.keep } else { Retention::default() }, target, ..own.clone() }
+            BackupPolicy { keep: Retention::default(), target, ..own.clone() }
         }
+        (_, None) => BackupPolicy::new(target, BackupMode::Pause),
         (_, Some(mode @ (BackupMode::Live | BackupMode::Pause))) => BackupPolicy::new(target, mode),
-        (_, mode) => {
-            let next = if mode.is_some() {
-                " with a command; add backup to its mount"
-            } else {
-                "; add --mode pause, or --mode live for files that need no consistent copy"
-            };
-            let message = format!("{} has no backup policy{next}", subject(volume));
+        (_, Some(BackupMode::Dump)) => {
+            let message = format!("{} has no backup policy with a command; add backup to its mount", subject(volume));
             return Err(ApiError::violation("mode", "backup.mode", Rule::Required, message));
         }
     };
-    let work = backup_work(&state, volume, policy, app.store.now());
-    let (state, started) = NewTransfer { request: &request, namespace, name, work }.start(&app, node).await?;
-    find(&state, &caller, started.id)
+    let work = backup_work(&state, volume, (policy, Some(BackupOrigin::Manual)), app.store.now());
+    NewTransfer { request: &request, namespace, name, work }.start(&app, node).await.map(|started| Json(started.view()))
 }
 
 /// Deletes backups. The last one of some data needs `force`. A backup that runs 23 hours later frees the space.

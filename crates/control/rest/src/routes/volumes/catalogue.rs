@@ -6,7 +6,7 @@ use ring_api::errors::ErrorCode;
 use ring_api::model::Backup;
 use ring_planner::backups::Backups;
 use ring_state::{BackupTarget, Node, State};
-use ring_types::{NodeId, StoredBackup};
+use ring_types::{BackupOrigin, NodeId, StoredBackup};
 
 use super::lookup::{VolumeName, cluster, node, unsuitable};
 use crate::App;
@@ -55,7 +55,14 @@ impl Listed<'_> {
         (backup.mode, backup.target) = (stored.tag("mode"), self.target.name.to_string());
         (backup.id, backup.created_at, backup.size_bytes) = (stored.id.clone(), stored.time, stored.bytes);
         (backup.content, backup.earlier) = (stored.tag(StoredBackup::CONTENT), self.is_earlier(state, stored));
+        backup.manual = stored.origin() == Some(BackupOrigin::Manual);
         backup
+    }
+
+    /// For a caller with limited namespaces, older backups belong to a deleted namespace with the same name.
+    pub(super) fn is_visible(&self, caller: &Caller, state: &State, backup: &StoredBackup) -> bool {
+        caller.require_all_namespaces().is_ok()
+            || state.namespace(&self.volume.0).is_some_and(|own| own.created_at <= backup.time)
     }
 }
 
@@ -65,7 +72,7 @@ pub(super) fn select_target<'a>(
     requested: Option<&str>,
 ) -> Result<&'a BackupTarget> {
     let own = state.volume_named(namespace, name).and_then(|volume| Backups::of_volume(state, volume));
-    if let Some(target) = requested.or(own.map(|own| own.target)) {
+    if let Some(target) = requested.or(own.as_ref().map(|own| own.target.as_str())) {
         return Ok(state.existing_target(target)?);
     }
     let mut all = state.backup_targets();
@@ -82,6 +89,18 @@ pub(super) fn select_target<'a>(
 pub(super) async fn list<'a>(
     app: &App,
     caller: &Caller,
+    state: &State,
+    volume: &'a VolumeName,
+    target: &'a BackupTarget,
+    requested: Option<&str>,
+) -> Result<Listed<'a>> {
+    let listed = list_all(app, state, volume, target, requested).await?;
+    let backups = listed.backups.iter().filter(|backup| listed.is_visible(caller, state, backup)).cloned().collect();
+    Ok(Listed { backups, ..listed })
+}
+
+pub(super) async fn list_all<'a>(
+    app: &App,
     state: &State,
     volume @ VolumeName(namespace, name): &'a VolumeName,
     target: &'a BackupTarget,
@@ -102,10 +121,6 @@ pub(super) async fn list<'a>(
     let listed = tokio::time::timeout(LIST_TIMEOUT, listing)
         .await
         .map_err(|_| failed(&format!("{} does not answer; check that it is running and reachable", target.location)))?;
-    let mut backups = listed.map_err(|cause| failed(&cause))?;
-    if caller.require_all_namespaces().is_err() {
-        // Older backups belong to a deleted namespace with the same name.
-        backups.retain(|backup| state.namespace(namespace).is_some_and(|current| current.created_at <= backup.time));
-    }
+    let backups = listed.map_err(|cause| failed(&cause))?;
     Ok(Listed { volume, target, reader, backups })
 }

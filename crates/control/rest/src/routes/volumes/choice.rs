@@ -64,12 +64,21 @@ impl<'a> Choice<'a> {
     }
 
     /// The newest backup of the current data, or else of the data from which it was restored. A newer one can have discarded data.
+    /// A live copy of a database can be damaged, so it comes last unless the policy asks for such copies.
     fn preferred(&self, state: &State) -> Option<(&Listed<'a>, &StoredBackup)> {
         let all = self.all();
         let source = state.volume_named(&self.volume.0, &self.volume.1).and_then(|volume| volume.lineage.restored_from.as_ref());
         let origin = all.iter().find(|(_, one)| Some(&one.id) == source).map(|(_, one)| one.content());
-        all.into_iter()
-            .max_by_key(|(listed, one)| (!one.is_doubtful(), !listed.is_earlier(state, one), Some(one.content()) == origin))
+        let mode = self.policy_mode(state).filter(|mode| *mode != BackupMode::Live);
+        all.into_iter().max_by_key(|(listed, one)| {
+            let is_unsafe = mode.is_some() && one.tag("mode") == Some(BackupMode::Live);
+            (!one.is_doubtful(), !listed.is_earlier(state, one), Some(one.content()) == origin, !is_unsafe)
+        })
+    }
+
+    fn policy_mode(&self, state: &State) -> Option<BackupMode> {
+        let volume = state.volume_named(&self.volume.0, &self.volume.1)?;
+        state.policy_in_effect(volume).map(|(policy, _)| policy.mode)
     }
 
     /// Finds a backup by the beginning of its id, or the preferred one.
@@ -82,8 +91,7 @@ impl<'a> Choice<'a> {
 
     /// What a user should know before relying on the selected backup.
     pub(super) fn warnings(&self, state: &State, selected: &StoredBackup, is_named: bool) -> Vec<String> {
-        let policy = state.backup_policy(&self.volume.0, &self.volume.1);
-        let needs_consistency = policy.is_some_and(|(_, policy)| policy.mode != BackupMode::Live);
+        let needs_consistency = self.policy_mode(state).is_some_and(|mode| mode != BackupMode::Live);
         let own = match selected {
             one if one.is_doubtful() => Some("is much smaller than the dump before it"),
             one if one.is_unverified() => Some("is a dump that ring could not verify"),
@@ -93,10 +101,13 @@ impl<'a> Choice<'a> {
             _ => None,
         };
         let own = own.map(|doubt| format!("backup {:.8} {doubt}; check the restored data", selected.id));
-        let newer = self.all().into_iter().rfind(|(_, one)| !is_named && one.is_doubtful() && one.time > selected.time);
+        let is_skipped =
+            |one: &StoredBackup| one.is_doubtful() || (needs_consistency && one.tag("mode") == Some(BackupMode::Live));
+        let newer = self.all().into_iter().rfind(|(_, one)| !is_named && is_skipped(one) && one.time > selected.time);
         let newer = newer.map(|(_, one)| {
             let (id, time) = (&one.id, one.time.whole_seconds());
-            format!("the newer dump of {time} is doubtful, so it was not taken; for that one, add --backup {id:.8}")
+            let kind = if one.is_doubtful() { "dump" } else { "live copy" };
+            format!("the newer {kind} of {time} is doubtful, so it was not taken; for that one, add --backup {id:.8}")
         });
         own.into_iter().chain(newer).collect()
     }

@@ -3,15 +3,16 @@
 use std::sync::Arc;
 
 use ring_api::errors::ErrorCode;
+use ring_api::model;
 use ring_planner::transfers::{check_destination, destination_rank, has_runtime};
-use ring_state::{Node, State, Transfer, TransferCommand, TransferWork};
-use ring_types::{Kind, Name, NodeId, NodeStatus, RuntimeKind, Specification, TransferId};
+use ring_state::{Command, Node, State, Transfer, TransferCommand, TransferWork};
+use ring_types::{Consequence, ConsequenceKind, Kind, Name, NodeId, NodeStatus, RuntimeKind, Specification, TransferId};
 
 use super::lookup::{node, unsuitable};
-use crate::App;
 use crate::auth::{Caller, Resource, Verb};
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
+use crate::{App, view};
 
 /// A transfer without a node.
 pub(super) struct NewTransfer<'a> {
@@ -59,13 +60,29 @@ impl NewTransfer<'_> {
             .ok_or_else(|| rejected.into_iter().find_map(Result::err).unwrap_or_else(none))
     }
 
-    pub(super) async fn start(self, app: &App, node: NodeId) -> Result<(State, Arc<Transfer>)> {
+    /// The purpose of a restore is to replace the present data, and that data stays under another name.
+    pub(super) async fn start(self, app: &App, node: NodeId) -> Result<StartedTransfer> {
         let (id, namespace, name) = (transfer_id(self.request), self.namespace.clone(), self.name.clone());
-        let (_, state) = app
-            .commit_and_read(self.request, TransferCommand::Start { id, namespace, name, node, work: self.work }.into())
-            .await?;
+        let command = Command::from(TransferCommand::Start { id, namespace, name, node, work: self.work });
+        let consequences = app.store.local_state().consequences_of(command.clone(), app.store.now());
+        let (_, state) = app.commit_and_read(&self.request.clone().accepting(ConsequenceKind::DataHidden), command).await?;
         let transfer = state.transfer(id).cloned().ok_or_else(|| transfer_not_found(id))?;
-        Ok((state, transfer))
+        Ok(StartedTransfer { state, transfer, consequences })
+    }
+}
+
+/// A new transfer, and the state that contains it.
+pub(super) struct StartedTransfer {
+    pub(super) state: State,
+    pub(super) transfer: Arc<Transfer>,
+    consequences: Vec<Consequence>,
+}
+
+impl StartedTransfer {
+    pub(super) fn view(&self) -> model::Transfer {
+        let mut view = view::transfer::transfer(&self.state, &self.transfer);
+        view.consequences.clone_from(&self.consequences);
+        view
     }
 }
 

@@ -96,8 +96,7 @@ async fn restore_volume(
     };
     let new = NewTransfer { request: &request, namespace, name, work };
     let node = new.select_node(&app.store.local_state(), body.node.as_deref(), preferred, Some(runtime))?;
-    let (state, started) = new.start(&app, node).await?;
-    let Json(mut view) = find(&state, &caller, started.id)?;
+    let mut view = new.start(&app, node).await?.view();
     view.warnings = Warnings::of(WarningKind::Backup, choice.warnings(&state, backup, body.backup.is_some()));
     Ok(Json(view))
 }
@@ -172,8 +171,7 @@ async fn adopt_copy(
     if state.volume_named(namespace, name).is_some_and(|own| own.used && !own.lineage.is_outdated && own.node != Some(node)) {
         check_destination(&state, &draft).map_err(unsuitable)?;
     }
-    let (state, started) = new.start(&app, node).await?;
-    find(&state, &caller, started.id).map(|started| Json(Some(started.0)))
+    Ok(Json(Some(new.start(&app, node).await?.view())))
 }
 
 /// Other data would end the problem of an outdated volume, and then nothing would name its current copy.

@@ -5,7 +5,7 @@ use ring_api::model::{BackupTarget, ClusterBackup, CreateBackupTarget, RevisionR
 use ring_api::problem::Problem;
 use ring_api::query;
 use ring_state::{BackupCommand, SnapshotPlan};
-use ring_types::{BackupLocation, BucketOptions, CalendarError, Name, Retention, Rule, Schedule};
+use ring_types::{BackupLocation, BucketOptions, CalendarError, ConsequenceKind, Name, Retention, Rule, Schedule};
 use ring_volume_coordinator::{BucketKeys, verify_target};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
@@ -36,7 +36,8 @@ async fn list_backup_targets(Shared(app): Shared<App>, StateView { state, .. }: 
     Json(state.backup_targets().map(|target| backup_target(&state, target, app.store.now())).collect())
 }
 
-/// Creates a backup target. The control node first tests a bucket with a small object.
+/// Creates a backup target. The control node first tests a bucket with a small object. The first target gets hourly snapshots of
+/// the cluster, and hourly backups of each named volume without a policy.
 #[utoipa::path(post, path = "/cluster/backup-targets", tag = "backups", request_body = CreateBackupTarget,
     params(("idempotency-key" = Option<String>, Header)),
     responses((status = 200, body = BackupTarget), (status = 409, body = Problem), (status = 422, body = Problem)))]
@@ -76,7 +77,9 @@ async fn delete_backup_target(
     Id(name): Id<Name>,
     Query(query): Query,
 ) -> Result<Json<RevisionReply>> {
-    let done = app.commit(&request, BackupCommand::DeleteTarget { name, force: query::flag(&query, "force")? }.into()).await?;
+    let force = query::flag(&query, "force")?;
+    let request = if force { request.accepting(ConsequenceKind::BackupRemoved) } else { request };
+    let done = app.commit(&request, BackupCommand::DeleteTarget { name, force }.into()).await?;
     Ok(Json(RevisionReply { revision: done.revision.0 }))
 }
 

@@ -149,8 +149,7 @@ async fn move_volume(
     let work = TransferWork::Move { source: holder(volume)?, max_downtime };
     let new = NewTransfer { request: &request, namespace: &volume.namespace, name: &volume.name, work };
     let node = new.select_node(&state, body.node.as_deref(), None, None)?;
-    let (state, started) = new.start(&app, node).await?;
-    Ok(Json(view::transfer(&state, &started)))
+    Ok(Json(new.start(&app, node).await?.view()))
 }
 
 pub(super) fn find(state: &State, caller: &Caller, id: TransferId) -> Result<Json<Transfer>> {

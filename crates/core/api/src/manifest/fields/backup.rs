@@ -4,10 +4,45 @@ use ring_types::{BackupMode, BackupPolicy, Retention};
 
 use super::command::read_command;
 use super::lifecycle::name_as_text;
-use crate::manifest::syntax::Node;
+use crate::manifest::syntax::{Node, truncate};
 use crate::manifest::table::Shape::{Either, Words};
 use crate::manifest::table::shape::{DURATION, NAME, TEXT, integer, list};
-use crate::manifest::table::{FieldPath, FromNode, REQUIRED, Reader, table, unless_default};
+use crate::manifest::table::{FieldPath, FromNode, REQUIRED, Reader, ToJson, table, unless_default};
+
+/// The field `backup` of a mount.
+pub(super) enum BackupField {
+    None,
+    Policy(Box<BackupPolicy>),
+}
+
+impl BackupField {
+    pub(super) fn into_policy(self) -> Option<Box<BackupPolicy>> {
+        match self {
+            Self::None => None,
+            Self::Policy(policy) => Some(policy),
+        }
+    }
+}
+
+impl FromNode for BackupField {
+    fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
+        if node.entries().is_some() {
+            return BackupPolicy::from_node(reader, node, at).map(|policy| Self::Policy(Box::new(policy)));
+        }
+        let word = reader.text(node, at)?;
+        let invalid = || format!("'{}' is no backup policy: write none, or a map with target and mode", truncate(&word));
+        reader.ok_or_fail((word == "none").then_some(Self::None).ok_or_else(invalid), node, at)
+    }
+}
+
+impl ToJson for BackupField {
+    fn to_json(&self) -> serde_json::Value {
+        match self {
+            Self::None => "none".into(),
+            Self::Policy(policy) => BackupPolicy::to_json(policy),
+        }
+    }
+}
 
 table! {
     BACKUP: BackupPolicy = BackupPolicy { target, schedule, timezone, mode, command, max_pause, keep },
@@ -25,7 +60,7 @@ table! {
         command, read read_command;
     "max_pause": DURATION, "`30s`, for a dump `30m`",
         "The backup fails if the instances are frozen for longer, or if a dump prints nothing for longer. Not for `live`.", max_pause;
-    "keep": RETENTION.shape(), "all backups", "After each successful backup, ring deletes the others of the current data. Each mode counts separately.", keep;
+    "keep": RETENTION.shape(), "all backups", "After each scheduled backup, ring deletes the others of the current data, except manual ones. Each mode counts separately.", keep;
 }
 
 impl FromNode for BackupPolicy {
@@ -37,7 +72,7 @@ impl FromNode for BackupPolicy {
 table! {
     RETENTION: Retention = Retention { last, hourly, daily, weekly, monthly },
     "Retention",
-    "A backup stays if one of the fields keeps it. Periods are in UTC. If all fields are 0, ring deletes no backup.";
+    "A backup stays if one of the fields keeps it. Periods are in UTC, and each of them also keeps all backups of the last 24 hours. If all fields are 0, ring deletes no backup.";
     "last": integer(0, Retention::MAX), "0", "Number of newest backups.", last, write unless_default;
     "hourly": integer(0, Retention::MAX), "0", "Number of hours whose newest backup stays.", hourly, write unless_default;
     "daily": integer(0, Retention::MAX), "0", "Number of days whose newest backup stays.", daily, write unless_default;

@@ -70,6 +70,8 @@ pub(crate) fn read_deployment(
     }
     spec.on_node_loss = read.on_node_loss.unwrap_or(spec.on_node_loss);
     spec.reschedule_with_data = spec.kind == Kind::Worker && read.on_node_loss == Some(OnNodeLoss::Reschedule);
+    // The rules reject a `keep` that a job has written.
+    spec.keep_anonymous = !read.replaces_anonymous && (spec.kind == Kind::Worker || fields.get("anonymous_volumes").is_some());
     spec.config = read.config.config;
     NetworkFields {
         mode: spec.network,

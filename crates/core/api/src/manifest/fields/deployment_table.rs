@@ -40,15 +40,16 @@ pub(crate) struct DeploymentFields {
     client_only: ClientOnly,
     /// All other fields. It has a placeholder for the namespace and the name, so that an invalid name does not prevent the other
     /// checks.
+    pub(super) replaces_anonymous: bool,
     pub(super) spec: Specification,
 }
 
-switch!(anonymous_volumes: "replace", "keep");
+switch!(anonymous_volumes: "keep", "replace");
 switch!(pid: "private", "host");
 
 table! {
     DEPLOYMENT: DeploymentFields = DeploymentFields {
-        name, namespace, config, network, replicas, placement, restart, on_node_loss, client_only,
+        name, namespace, config, network, replicas, placement, restart, on_node_loss, replaces_anonymous, client_only,
         parallel: ParallelFields { completions, parallelism, max_failed },
         container: ContainerOptions {
             gpus, devices, cap_add, cap_drop, ulimits, shm_size, sysctls, extra_hosts, tmpfs, read_only,
@@ -56,7 +57,7 @@ table! {
         spec: Specification {
             image, runtime, kind, command, environment, ports, routes, volumes, labels, resources, health_checks,
             autoscale, timeout, retries, depends_on, stop_grace, stop_on_disconnect, schedule, concurrency,
-            update, logs, keep_anonymous,
+            update, logs, keep_anonymous: _,
             process: ProcessOptions {
                 entrypoint, working_dir, stop_signal, init, hostname, user, group_add, tty, stdin_open, host_pid, pids_limit,
                 security_opt,
@@ -108,9 +109,10 @@ table! {
     "ports": list(&[PORT.shape(), TEXT.such_as(&["8080:80"])]), "none", "", ports;
     "routes": list(&[ROUTE.shape()]).at_most(MAX_ROUTES), "none", "Only for workers.", routes;
     "volumes": list(&[MOUNT.shape(), TEXT.such_as(&["/srv/app:/app:ro"])]), "none", "", volumes;
-    "anonymous_volumes": anonymous_volumes::SHAPE, "`replace`",
-        "Only for workers. With `keep`, anonymous volumes and those of the image survive updates.",
-        keep_anonymous, read anonymous_volumes::read, write anonymous_volumes::write;
+    "anonymous_volumes": anonymous_volumes::SHAPE, "`keep`",
+        "Only for workers. With `keep`, anonymous volumes and those of the image survive updates and deletion. With `replace`, \
+         each update starts with empty ones.",
+        replaces_anonymous, read anonymous_volumes::read, write anonymous_volumes::write;
     "labels": LABELS, "none", "Also set on containers. `ring deployment list -l` filters by them.", labels;
     "resources": RESOURCES.shape(), "none", "", resources;
     "health_checks": list(&[HEALTH_CHECK.shape()]), "none", "", health_checks;
@@ -205,6 +207,7 @@ impl DeploymentFields {
             placement: PlacementFields::default(),
             restart: RestartFields::default(),
             on_node_loss: None,
+            replaces_anonymous: false,
             parallel: ParallelFields::default(),
             container: ContainerOptions::default(),
             client_only: ClientOnly,
@@ -232,6 +235,7 @@ impl From<&Specification> for DeploymentFields {
             placement: PlacementFields { rules: spec.placement.clone(), group: spec.node_group.clone() },
             restart: RestartFields { on: spec.restart_on, policy: spec.restart },
             on_node_loss: (!is_default).then_some(spec.on_node_loss),
+            replaces_anonymous: spec.kind == Kind::Worker && !spec.keep_anonymous,
             parallel: spec.parallel.map(ParallelFields::from).unwrap_or_default(),
             container: spec.container.as_deref().cloned().unwrap_or_default(),
             client_only: ClientOnly,

@@ -1,9 +1,9 @@
 //! Mounts of a deployment.
 
-use ring_types::{BackupPolicy, MountSpec, Permission, Rule, Upload, VolumeDriver, VolumeKind};
+use ring_types::{MountSpec, Permission, Rule, Upload, VolumeDriver, VolumeKind};
 use serde_json::Value as Json;
 
-use super::backup::BACKUP;
+use super::backup::{BACKUP, BackupField};
 use super::upload::UPLOAD;
 use crate::manifest::syntax::{Node, truncate};
 use crate::manifest::table::Shape::{Boolean, Either, Words};
@@ -24,7 +24,7 @@ pub(crate) struct MountFields {
     on_change: bool,
     shared: bool,
     per_replica: bool,
-    backup: Option<BackupPolicy>,
+    backup: Option<BackupField>,
     mode: Option<FileMode>,
     upload: Option<Upload>,
     create: bool,
@@ -57,8 +57,8 @@ table! {
      relative, read-only source as a config: `./conf:/etc/app:ro`. Other sources are volumes: `data:/data`.";
     "type": Words(VolumeKind::WORDS), REQUIRED, "A path of the node, a volume, a key of a config, or a secret.", kind;
     "source": TEXT, "none",
-        "Path, or name of the volume, config or secret. A `volume` without a source is anonymous: it survives restarts of its \
-         slot, but an update starts with an empty one. With driver `nfs`, `server:/path` is also valid.", source;
+        "Path, or name of the volume, config or secret. A `volume` without a source is anonymous: it belongs to one slot of \
+         the deployment, and has no backups. With driver `nfs`, `server:/path` is also valid.", source;
     "destination": ABSOLUTE_PATH, REQUIRED,
         "Path in the instance. For `config` and `secret`, this is the path of the file.", destination;
     "key": TEXT, "none", "Only for `config`, which requires it: the key whose content is the file.", key;
@@ -76,7 +76,9 @@ table! {
     "per_replica": Boolean, "`false`",
         "Only for a named local `volume` of a worker. Slot N mounts its own volume `SOURCE-N`, and has the host name `NAME-N`.",
         per_replica, write unless_default;
-    "backup": BACKUP.shape(), "none", "Only for a named local `volume`. A change replaces no instance.", backup;
+    "backup": Either(&[BACKUP.shape(), Words(&["none"])]), "hourly, to the oldest target",
+        "A policy is only for a named local `volume`. `none` says that the data of a `volume` or `bind` needs no backup. A change \
+         replaces no instance.", backup;
     "mode": FILE_MODE, "readable for all users", "Only for `config` and `secret`. The permissions of the file.", mode;
     "upload": Either(&[UPLOAD.shape(), PATH]), "none",
         "Only for a local `volume`, which gets these files of the client. Without `source`, the mount must be read-only, and \
@@ -116,9 +118,18 @@ impl FromNode for MountSpec {
             let message = "shared is only for bind mounts and named volumes: remove it";
             reader.fail(&at, node.line, Rule::NotOfType, message);
         }
+        if let Some((node, at)) = fields.get("backup").filter(|_| read_only && matches!(read.backup, Some(BackupField::None))) {
+            reader.fail(
+                &at,
+                node.line,
+                Rule::NotOfType,
+                format!("the snapshots of the cluster contain each {kind}: remove backup"),
+            );
+        }
         let permission = if read_only { Permission::ReadOnly } else { read.permission.unwrap_or_default() };
         let MountFields { source, destination, key, driver, on_change, shared, per_replica, backup, .. } = read;
-        let backup = backup.map(Box::new);
+        let no_backup = matches!(backup, Some(BackupField::None));
+        let backup = backup.and_then(BackupField::into_policy);
         Some(Self {
             kind,
             source,
@@ -130,6 +141,7 @@ impl FromNode for MountSpec {
             shared,
             per_replica,
             backup,
+            no_backup,
             mode: read.mode.map(|mode| mode.0),
             upload: read.upload.map(Box::new),
             create: read.create,
@@ -150,11 +162,13 @@ impl ToJson for MountSpec {
             shared,
             per_replica,
             backup,
+            no_backup,
             mode,
             upload,
             create,
         } = self.clone();
-        let (kind, permission, backup) = (Some(kind), Some(permission), backup.map(|policy| *policy));
+        let (kind, permission) = (Some(kind), Some(permission));
+        let backup = backup.map(BackupField::Policy).or(no_backup.then_some(BackupField::None));
         let (mode, upload) = (mode.map(FileMode), upload.map(|upload| *upload));
         MountFields {
             kind,

@@ -51,6 +51,7 @@ pub(super) fn mounting(kind: VolumeKind, source: &str) -> Specification {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,

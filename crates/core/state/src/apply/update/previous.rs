@@ -50,7 +50,10 @@ impl Deployment {
         let has_pins = !own.configs.is_empty() || !own.secrets.is_empty();
         let is_restart = has_pins && differs_only_in_place(self, request);
         let (configs, secrets) = if is_restart { (own.configs.clone(), own.secrets.clone()) } else { Default::default() };
-        Membership { release: own.release.clone(), configs, secrets, ..Membership::default() }
+        let has_same_folders =
+            self.spec.placing_folders().eq(request.spec.placing_folders()) && self.spec.placement == request.spec.placement;
+        let folder_nodes = if has_same_folders { own.folder_nodes.clone() } else { Vec::new() };
+        Membership { release: own.release.clone(), configs, secrets, folder_nodes, ..Membership::default() }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Commands that apply, promote and end releases.
 
+mod automatic_rollback;
 mod configs;
 mod history;
 mod jobs;
@@ -10,7 +11,7 @@ mod rollback;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, Kind, Name, ReleaseStatus, Span};
+use ring_types::{DeploymentId, Kind, Name, ReleaseStatus};
 
 use self::members::WantedMember;
 use crate::apply::deployments::ApplyOptions;
@@ -158,10 +159,6 @@ impl Tx<'_> {
             member.finished |= member.deployment.is_some_and(|id| finished.contains(&id));
         }
         if release.members.iter().all(|member| member.finished) && self.state.relapsed_member(&release).is_none() {
-            // A rollback would start a pruned worker without the data of its anonymous volumes.
-            if release.prune && self.state.left_members(&release).any(|left| !left.anonymous_volumes.is_empty()) {
-                release.watch = Span::ZERO;
-            }
             let message = self.prune_members(&release);
             self.end_release(&release, ReleaseStatus::Succeeded, message);
             return true;
@@ -201,7 +198,7 @@ impl Tx<'_> {
         let Some(release) = newest.filter(|one| one.is_progressing() || is_watched(one)) else { return false };
         let release = Release { failed_member: request.member.clone(), ..Release::clone(release) };
         match (request.status, request.id_seed) {
-            (ReleaseStatus::Failed, Some(seed)) => self.fail_with_policy(&release, &request.message, seed),
+            (ReleaseStatus::Failed, Some(seed)) => self.fail_with_policy(&release, request, seed),
             (ReleaseStatus::Failed | ReleaseStatus::Superseded, _) => {
                 self.end_release(&release, request.status, request.message.clone());
             }

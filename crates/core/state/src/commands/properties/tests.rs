@@ -152,6 +152,7 @@ fn deployments_and_objects() -> Vec<Case> {
         (Command::ConfigureNetwork { enabled: true, plan: None }, Unchanged, Anytime, ""),
         (Command::DeleteDeployments { ids: vec![DeploymentId(ID)] }, Unchanged, Anytime, "ns: deployment web deleting"),
         (Command::Prune { namespace: name("ns"), all: true }, Unchanged, Anytime, "ns: namespace ns, deployment web deleting"),
+        (Command::DeleteAnonymousVolumes { namespace: name("ns"), name: name("web") }, Unchanged, Anytime, "ns: deployment web"),
         (Command::CreateNamespace { name: name("ns") }, Unchanged, Anytime, "ns: namespace ns"),
         (Command::DeleteNamespace { name: name("ns") }, Unchanged, Anytime, "ns: namespace ns"),
         (Command::SetNamespaceSecurity { name: name("ns"), security: None }, Unchanged, Anytime, "ns: namespace ns"),
@@ -287,7 +288,7 @@ fn keys_and_webhooks() -> Vec<Case> {
 
 fn audited(command: Command) -> Command {
     let note = AuditContext::for_system("test", "", "");
-    Command::Audited(Box::new(AuditedCommand { note, command: Box::new(command) }))
+    Command::Audited(Box::new(AuditedCommand { accepted: None, note, command: Box::new(command) }))
 }
 
 fn run(state: &mut State, command: Command) {
@@ -337,7 +338,7 @@ variants! {
         CreateToken, RevokeTokens, RotateToken, NoteTokenUse, CreateJoinToken, RevokeJoinToken, EnrolNode, EnrolMember,
         UpdateMember, ActivateMember, RemoveMember, RegisterNode, SetNodeStatus, UpdateNode, Rebalance, RemoveNode,
         Claim, Report, Audited, RecordAudit, RotateDataKey, Reseal, SettleDataKey, RotateCa, ConfirmCa, StepCa, BeginGeneration,
-        Hook, Release, Plan, SetJobRetention, Problems,
+        Hook, Release, Plan, SetJobRetention, Problems, DeleteAnonymousVolumes,
     }
 }
 

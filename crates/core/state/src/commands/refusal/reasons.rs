@@ -402,6 +402,10 @@ reasons! {
     1502 SettingNeedsUpgrade { node } Conflict
         "node '{node}' has another data format, and would keep the present setting; run `ring host upgrade {node}`, and try again";
 
+    1600 Harmful { losses } Conflict "the request would lose data or protection; to accept that, add --accept {losses}";
+    1601 VolumesInUse { deployment } Conflict
+        "worker '{deployment}' uses its anonymous volumes; delete both with `ring rm {deployment} --delete-data`";
+
     // No rule gives these reasons. Migrated replies and audit lines can have them.
     537 CanaryIngressTooOld { deployment, node } Conflict
         "deployment '{deployment}': update.canary: the agent of ingress node '{node}' is too old to divide requests; start it \

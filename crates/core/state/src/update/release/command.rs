@@ -110,6 +110,8 @@ pub struct EndRelease {
     pub id_seed: Option<DeploymentId>,
     /// See [`crate::Release::failed_member`].
     pub member: Option<Name>,
+    /// The rollback also restores the members that then lose data or protection. Only migrated entries have it.
+    pub accepts_losses: bool,
 }
 
 /// The result of a request for a release.

@@ -23,6 +23,7 @@ fn mount(kind: VolumeKind, driver: VolumeDriver, source: &str) -> MountSpec {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,

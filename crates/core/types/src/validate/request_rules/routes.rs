@@ -2,7 +2,7 @@
 
 use crate::ingress::syntax::{Url, check_host, check_path, host_matches};
 use crate::ingress::{CHALLENGE_PATH, MAX_ROUTES, RouteDefinition, RouteProtocol, RouteTls};
-use crate::{Kind, Name, Rule, Span, Specification, Violation};
+use crate::{Kind, Name, Protocol, Rule, Span, Specification, Violation};
 
 const MAX_TIMEOUT: Span = Span::seconds(24 * 3600);
 /// Browsers give up after this number of redirects.
@@ -30,6 +30,21 @@ pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
         check.target(route);
         for (field, rule, message) in super::route_rules::mistakes(route) {
             check.add(field, rule, message);
+        }
+    }
+    bypassed_rules(spec, found);
+}
+
+/// A port on all addresses of the node leads past the ingress, and so past the rules of a route to the same port.
+fn bypassed_rules(spec: &Specification, found: &mut Vec<Violation>) {
+    for (index, port) in spec.ports.iter().enumerate().filter(|(_, port)| port.protocol == Protocol::Tcp && port.is_public()) {
+        let mut same_port = spec.routes.iter().filter(|route| route.port == port.target);
+        if let Some((route, rule)) = same_port.find_map(|route| Some((route.key(), route.rules.access_rules().next()?))) {
+            let message = format!(
+                "port {} reaches the program without the {rule} of the route {route}: remove the port, or bind it to 127.0.0.1",
+                port.published
+            );
+            found.push(Violation::new(format!("ports[{index}]"), "deployment.ports", Rule::Ambiguous, message));
         }
     }
 }

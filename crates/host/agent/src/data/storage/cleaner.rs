@@ -62,7 +62,7 @@ impl Storage {
                 volume.users.remove(user);
             }
         }
-        if self.known.lock().volumes.get(name).is_none_or(|volume| !volume.users.is_empty()) {
+        if self.known.lock().volumes.get(name).is_none_or(|volume| !volume.users.is_empty() || volume.is_unknown_to_cluster) {
             return Ok(());
         }
         // The list is read after the instances, so it is at least as new as the message that removed the last of them.

@@ -9,7 +9,8 @@ use ring_proto::agent::v1::{BackupRepository, VolumeData};
 use ring_restic::{Access, Keep, Repository, Target};
 use ring_runtime::StoredVolume;
 use ring_types::{
-    BackupLocation, BackupMode, BackupPolicy, BucketOptions, Retention, StoredBackup, Timestamp, VolumeId, VolumeNote,
+    BackupLocation, BackupMode, BackupOrigin, BackupPolicy, BucketOptions, Retention, StoredBackup, Timestamp, VolumeId,
+    VolumeNote,
 };
 
 use super::job::{CANCELLED, Job};
@@ -47,6 +48,8 @@ pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), re
     let content = request.content.parse::<VolumeId>().ok();
     let mut tags = vec![format!("mode={}", policy.mode), format!("runtime={}", runtime.kind())];
     tags.extend(content.map(|content| format!("{}={content}", StoredBackup::CONTENT)));
+    let origin = request.origin.parse::<BackupOrigin>().ok();
+    tags.extend(origin.map(|origin| format!("{}={origin}", StoredBackup::ORIGIN)));
     let is_unverified = doubt.as_ref().is_some_and(|doubt| dump::can_hide_failure(&policy.command, doubt.has_unknown_end));
     tags.extend(is_unverified.then(|| StoredBackup::UNVERIFIED.to_owned()));
     if let Some(dump::Doubt { complaint, .. }) = doubt
@@ -79,10 +82,24 @@ pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), re
         part @ 1..=CHECK_PARTS => repository.check(part, CHECK_PARTS)?,
         _ => repository.check(1, 1)?,
     }
-    let Retention { last, hourly, daily, weekly, monthly } = policy.keep;
+    forget_expired(&mut repository, policy.keep, content, origin)
+}
+
+fn forget_expired(
+    repository: &mut Repository,
+    keep: Retention,
+    content: Option<VolumeId>,
+    origin: Option<BackupOrigin>,
+) -> Result<()> {
+    let Retention { last, hourly, daily, weekly, monthly } = keep;
+    let may_expire = |backup: &StoredBackup| match origin {
+        None => backup.origin() != Some(BackupOrigin::Manual),
+        Some(BackupOrigin::Default) => backup.origin() == origin,
+        Some(BackupOrigin::Manual) => false,
+    };
     let group = |backup: &ring_restic::Backup| {
         Some(stored(backup))
-            .filter(|backup| backup.content() == content)
+            .filter(|backup| backup.content() == content && may_expire(backup))
             .map(|backup| (backup.tag::<String>("mode"), backup.is_doubtful()))
     };
     repository.forget(|all| Keep { last, hourly, daily, weekly, monthly }.expired(all, group))?;

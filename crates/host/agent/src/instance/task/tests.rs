@@ -75,6 +75,7 @@ async fn a_stop_does_not_wait_for_a_hung_host_path() {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,

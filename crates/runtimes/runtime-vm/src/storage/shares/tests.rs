@@ -96,6 +96,7 @@ fn volume(kind: VolumeKind, source: &str, destination: &str, permission: Permiss
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        no_backup: false,
         mode: None,
         upload: None,
         create: false,

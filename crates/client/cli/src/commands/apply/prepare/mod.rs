@@ -76,7 +76,7 @@ pub(crate) async fn for_apply(
         let work = async {
             let (images, uploads, deployed) = inspect(client, loaded, options, builds).await?;
             let plan = release::plan(client, loaded, options).await?;
-            requirements::check_prune(loaded, plan.release.as_ref())?;
+            client.check_consequences(&plan.consequences).await?;
             images.build_and_push(client, loaded, &deployed).await?;
             uploads.push(client).await?;
             let repeated = restarts::exited_or_moved(loaded, &deployed).await;

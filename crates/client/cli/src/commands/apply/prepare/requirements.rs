@@ -4,9 +4,9 @@ use std::path::Path;
 
 use ring_api::client::{ApplyOptions, Client};
 use ring_api::manifest::compose::{Loaded, local_volume_name};
-use ring_api::model::{AppliedRelease, Config, Deployment, Secret, Volume};
+use ring_api::model::{Config, Deployment, Secret, Volume};
 use ring_api::resource::Resource;
-use ring_types::{Kind, Specification, VolumeKind};
+use ring_types::{Kind, VolumeKind};
 
 use super::deployed::{Deployed, if_permitted};
 use crate::commands::apply::loaded::{FullName, LoadedManifest, LocalUpload};
@@ -23,9 +23,7 @@ pub(super) async fn check(
         check_inner_volumes(upload, loaded, deployed)?;
     }
     let Some(project) = loaded.project.as_ref().map(|project| &project.loaded) else { return Ok(()) };
-    loaded.specs().try_for_each(|spec| check_replaced_volumes(spec, deployed))?;
     check_renames(loaded, project, deployed)?;
-    crate::commands::nested_volumes::warn_in_project(&loaded.specs().collect::<Vec<_>>());
     if let Some(other) = deployed.deployments.iter().find(|one| options.prune && project.inactive.contains(&one.name)) {
         return Err(CliError::failed(
             format!("--prune would delete service '{}', which is still in the file but has another profile", other.name),
@@ -45,16 +43,6 @@ pub(super) async fn check(
     }
     check_external::<Secret>(client, project, &project.external_secrets, "create it with: ring secret create").await?;
     check_external::<Config>(client, project, &project.external_configs, "apply a manifest with the config").await.map(drop)
-}
-
-/// `docker compose up --remove-orphans` deletes no data, so a project needs an explicit command for that.
-pub(super) fn check_prune(loaded: &LoadedManifest, release: Option<&AppliedRelease>) -> Result<(), CliError> {
-    let Some(release) = release.filter(|_| loaded.project.is_some()) else { return Ok(()) };
-    let Some(left) = release.left.iter().find(|one| !one.warnings.is_empty()) else { return Ok(()) };
-    Err(CliError::failed(
-        format!("nothing was applied, because {}", left.warnings.texts().join("; ")),
-        format!("apply without --prune, or first delete the service with its data: ring rm {}/{}", release.namespace, left.name),
-    ))
 }
 
 /// A renamed service would wait for the data or the port of its former name until the release fails.
@@ -123,28 +111,6 @@ fn check_inner_volumes(upload: &LocalUpload, loaded: &LoadedManifest, deployed: 
             mounts.iter().any(|old| old.source == inner && Path::new(&old.destination).starts_with(&upload.mount.destination));
         if was_nested && mounts.iter().any(|old| old.source == *volume) {
             return Err(hidden_data(upload, inner, &format!("ring rm {}", upload.deployment)));
-        }
-    }
-    Ok(())
-}
-
-/// With Compose, the files of the instances follow a renamed folder, and remain in one that becomes read-only.
-fn check_replaced_volumes(spec: &Specification, deployed: &Deployed) -> Result<(), CliError> {
-    let (name, root) = (FullName::of(spec), local_volume_name("."));
-    let is_folder = |volume: &str| volume.split(['-', '_']).next() == Some(&root);
-    let has_data = |volume: &str| deployed.used_volumes(&spec.namespace).any(|used| used == volume);
-    let mounts = deployed.deployment(&name).into_iter().flat_map(|one| &one.volumes);
-    for old in mounts.filter(|old| is_folder(&old.source) && has_data(&old.source)) {
-        let Some(new) = spec.volumes.iter().find(|new| new.destination == old.destination) else { continue };
-        if new.kind == VolumeKind::Volume && !deployed.has_volume(&spec.namespace, &new.source) {
-            let volume = format!("{}/{}", spec.namespace, old.source);
-            return Err(CliError::failed(
-                format!(
-                    "{name} would lose access to the files that it wrote to {}, because only volume {volume} has them",
-                    old.destination
-                ),
-                format!("keep the earlier mount; or save these files with ring volume export {volume}, then run: ring rm {name}"),
-            ));
         }
     }
     Ok(())

@@ -35,7 +35,6 @@ pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item)
     if service.is_job {
         out.set("kind", "job");
     } else {
-        out.set("anonymous_volumes", "keep");
         update(service, out);
     }
 }

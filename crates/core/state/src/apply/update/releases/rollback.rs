@@ -1,10 +1,11 @@
-//! The return to a stored release: on request, after an abort, and after a failure.
+//! The return to a stored release: on request, and after an abort.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, Kind, Name, OnReleaseFailure, ReleaseStatus, Span, Specification};
+use ring_types::{DeploymentId, Kind, Name, ReleaseStatus, Span, Specification};
 
+use super::automatic_rollback::KeptMembers;
 use super::members::{AppliedMembers, WantedMember};
 use crate::apply::Tx;
 use crate::apply::amend::differs_only_in_place;
@@ -13,6 +14,7 @@ use crate::apply::update::rollouts::with_replicas;
 use crate::commands::refusal::{full_name, name_of, reason};
 use crate::data::backup::with_current_backups;
 use crate::state::uuid_from;
+use crate::update::release::mounted_by;
 use crate::{
     AbortRelease, ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, RefusalReason, Release, ReleaseMember,
     ReleaseOutcome, RollbackRelease, Table,
@@ -37,7 +39,7 @@ impl Tx<'_> {
         };
         let target = target?.clone();
         let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
-        let (restored, applied) = self.restore(&target, &newest, request.id_seed, deadline)?;
+        let (restored, applied) = self.restore((&target, &KeptMembers::new()), &newest, request.id_seed, deadline)?;
         let prunes = request.prune && self.state.left_members(&restored).next().is_some();
         if !applied.has_changes() && !prunes {
             return Err(reason!(ReleaseRunsAlready, release, number = target.number));
@@ -56,45 +58,22 @@ impl Tx<'_> {
         let user = if request.author.is_empty() { "a user".to_owned() } else { format!("user '{}'", request.author) };
         self.end_release(&running, ReleaseStatus::Aborted, format!("{user} requested it"));
         if let Some(target) = self.state.last_succeeded_release(&running.namespace, &running.name).cloned() {
-            return self.undo(&running, &target, request.id_seed, &request.author, format!("release {number} was aborted"));
+            let note = format!("release {number} was aborted");
+            return self.undo(&running, (&target, &KeptMembers::new()), request.id_seed, (&request.author, note));
         }
         self.withdraw_jobs(&running);
-        Ok(ReleaseOutcome { number, created: false, deployments: self.cancel_updates(&running, &[]) })
-    }
-
-    /// Ends a release as failed, and starts the rollback that its `on_failure` requests. A rollback starts no other.
-    pub(super) fn fail_with_policy(&mut self, release: &Release, message: &str, seed: DeploymentId) {
-        if release.on_failure == OnReleaseFailure::Keep || release.rollback_to.is_some() {
-            return self.end_release(release, ReleaseStatus::Failed, message.to_owned());
-        }
-        let Some(target) = self.state.success_before(release).cloned() else {
-            let message = format!("{message}; no rollback follows, because no earlier release has succeeded");
-            return self.end_release(release, ReleaseStatus::Failed, message);
-        };
-        let before = (self.state.clone(), self.changed.clone());
-        self.end_release(release, ReleaseStatus::Failed, message.to_owned());
-        if self.undo(release, &target, seed, "", format!("release {} has failed", release.number)).is_err() {
-            // The release must end in any case. The text of the refusal can change, so it must not enter the state.
-            (*self.state, self.changed) = before;
-            let command = format!("ring release rollback {} {}", full_name(&release.namespace, &release.name), target.number);
-            self.end_release(
-                release,
-                ReleaseStatus::Failed,
-                format!("{message}; the rollback was refused, and `{command}` shows why"),
-            );
-        }
+        Ok(ReleaseOutcome { number, created: false, deployments: self.cancel_updates(&running.members, &[]) })
     }
 
     /// Follows an ended release by a rollback, also if nothing differs. The newest release then describes what runs.
-    fn undo(
+    pub(super) fn undo(
         &mut self,
         ended: &Release,
-        target: &Release,
+        (target, kept): (&Release, &KeptMembers),
         seed: DeploymentId,
-        author: &str,
-        note: String,
+        (author, note): (&str, String),
     ) -> Result<ReleaseOutcome, RefusalReason> {
-        let (restored, applied) = self.restore(target, ended, seed, ended.deadline)?;
+        let (restored, applied) = self.restore((target, kept), ended, seed, ended.deadline)?;
         self.withdraw_jobs(ended);
         Ok(self.add_release(Release { author: author.to_owned(), note, ..restored }, applied.outcomes))
     }
@@ -102,7 +81,7 @@ impl Tx<'_> {
     /// Applies the contents of `target`, and cancels the other updates of `newest`. Returns the release that is not yet stored.
     fn restore(
         &mut self,
-        target: &Release,
+        (target, kept): (&Release, &KeptMembers),
         newest: &Release,
         seed: DeploymentId,
         deadline: Span,
@@ -116,7 +95,7 @@ impl Tx<'_> {
             ..self.next_release(&target.namespace, &target.name, deadline)
         };
         let (mut wanted, mut amended) = (Vec::new(), Vec::new());
-        for (index, member) in (1..).zip(&target.members) {
+        for (index, member) in (1..).zip(&target.members).filter(|(_, member)| !kept.contains_key(&member.spec.name)) {
             let one = self.wanted_member(target, member, derived_id(seed, index));
             // A worker that returns to the release has to run, because it can be the former name of a member.
             let stopped = self.stopped_version(target, &one).filter(|_| newest.member(&member.spec.name).is_some());
@@ -136,8 +115,16 @@ impl Tx<'_> {
         // Existing versions need no check, so that a deleted secret cannot prevent the cancellation of an update.
         let mut created = wanted.iter().filter_map(|one| self.state.deployment(one.request.id));
         created.try_for_each(|version| self.check_references(version, target.number))?;
+        let (staying, undone): (Vec<_>, _) = newest.members.iter().cloned().partition(|one| kept.contains_key(&one.spec.name));
+        for member in staying {
+            for (config, number) in mounted_by(&member.spec, &newest.configs) {
+                release.configs.entry(config).or_insert(number);
+            }
+            // Without its version, a member that crashes cannot fail the rollback of the others.
+            release.members.push(ReleaseMember { deployment: None, finished: true, ..member });
+        }
         release.members.sort_by_cached_key(|member| target.members.iter().position(|one| one.spec.name == member.spec.name));
-        let cancelled = self.cancel_updates(newest, &applied.outcomes);
+        let cancelled = self.cancel_updates(&undone, &applied.outcomes);
         applied.outcomes.extend(cancelled.into_iter().chain(amended));
         Ok((release, applied))
     }
@@ -189,11 +176,11 @@ impl Tx<'_> {
         }
     }
 
-    /// Cancels the running updates of a release, except for those that a rollback has kept.
-    fn cancel_updates(&mut self, release: &Release, kept: &[DeploymentOutcome]) -> Vec<DeploymentOutcome> {
+    /// Cancels the running updates of members, except for those that a rollback has kept.
+    fn cancel_updates(&mut self, members: &[ReleaseMember], kept: &[DeploymentOutcome]) -> Vec<DeploymentOutcome> {
         let kept: BTreeSet<_> = kept.iter().map(|one| one.id).collect();
         let mut outcomes = Vec::new();
-        for id in release.members.iter().filter_map(|member| member.deployment).filter(|id| !kept.contains(id)) {
+        for id in members.iter().filter_map(|member| member.deployment).filter(|id| !kept.contains(id)) {
             let Some(child) = self.state.deployment(id).filter(|d| d.is_rolling_out()).cloned() else { continue };
             if let Some(parent) = self.state.parent_of(&child).cloned() {
                 outcomes.push(self.cancel_rollout(&child, &parent, None));

@@ -1,0 +1,155 @@
+//! Tests the consequences of changes to running workers, and their check at the commit.
+
+use std::sync::Arc;
+
+use ring_state::{ApplyDeployment, AuditContext, AuditedCommand, Command, consequences};
+use ring_types::ingress::RouteDefinition;
+use ring_types::{DeploymentId, EnvValue, MountSpec, Permission, Specification, VolumeKind};
+
+use crate::data_world::{mount, with_folder};
+use crate::volume_world::{assert_refused, single};
+use crate::world::{World, gated, name};
+
+fn names(all: &[ring_types::Consequence]) -> String {
+    all.iter().map(|one| one.name().to_string()).collect::<Vec<_>>().join(" ")
+}
+
+fn of_update(old: Specification, new: Specification) -> String {
+    let mut world = World::running(old, 2);
+    let before = world.state.clone();
+    world.deploy(new).unwrap();
+    names(&consequences(&before, &world.state))
+}
+
+fn checked(command: Command, accepted: &str) -> Command {
+    let (note, accepted) = (AuditContext::for_system("test", "", ""), Some(accepted.parse().unwrap()));
+    Command::Audited(Box::new(AuditedCommand { note, command: Box::new(command), accepted }))
+}
+
+fn apply(world: &mut World, spec: Specification) -> Command {
+    let deployments = vec![ApplyDeployment::new(DeploymentId(world.new_uuid()), Arc::new(spec))];
+    let (namespaces, configs, secrets) = Default::default();
+    Command::Apply { namespaces, configs, secrets, deployments, force: false, rollout_deadline: None }
+}
+
+fn with_mount(mount: MountSpec) -> Specification {
+    Specification { volumes: vec![mount], ..gated("db", 1, "v1") }
+}
+
+fn with_password(value: &str) -> Specification {
+    Specification { environment: [("PASSWORD".to_owned(), EnvValue::Plain(value.to_owned()))].into(), ..gated("db", 2, "v1") }
+}
+
+fn with_route(host: &str, is_protected: bool) -> Specification {
+    let mut route = RouteDefinition { host: host.into(), path: "/".into(), port: 80, ..RouteDefinition::default() };
+    route.rules.allow.extend(is_protected.then(|| "10.0.0.0/8".parse().unwrap()));
+    Specification { routes: vec![route], ..gated("db", 2, "v1") }
+}
+
+#[test]
+fn an_ordinary_update_has_no_harmful_consequence() {
+    let newer = |spec: Specification| Specification { image: format!("{}2", spec.image), ..spec };
+    for (spec, expected) in [
+        (with_route("a.test", true), ""),
+        (with_password("one"), ""),
+        (single(&["data"]), "downtime:ns/db"),
+        (with_folder(1, "v1"), "downtime:ns/db"),
+        (gated("db", 1, "volume1"), "downtime:ns/db"),
+    ] {
+        assert_eq!(of_update(spec.clone(), newer(spec)), expected);
+    }
+    assert_eq!(of_update(single(&["data"]), single(&["data", "more"])), "downtime:ns/db");
+    assert_eq!(of_update(with_password("one"), gated("db", 2, "v1")), "");
+}
+
+#[test]
+fn each_mistake_has_its_consequence() {
+    let data = mount(VolumeKind::Volume, "data");
+    let at_image_volume = MountSpec { destination: "/var/lib/db".into(), ..data.clone() };
+    for (old, new, expected) in [
+        (single(&["data"]), with_mount(MountSpec { source: "other".into(), ..data.clone() }), "data-hidden:ns/db"),
+        (single(&["data"]), with_mount(MountSpec { destination: "/other".into(), ..data }), "data-hidden:ns/db"),
+        (with_folder(1, "v1"), gated("db", 1, "v1"), "data-hidden:ns/db"),
+        (
+            gated("db", 1, "volume1"),
+            Specification { image: "volume1".into(), ..with_mount(at_image_volume) },
+            "data-hidden:ns/db",
+        ),
+        (with_route("a.test", true), with_route("a.test", false), "access-opened:ns/db"),
+        (with_route("a.test", true), with_route("b.test", false), "access-opened:ns/db"),
+        (with_password("one"), with_password(""), "value-emptied:ns/db"),
+    ] {
+        let found = of_update(old, new);
+        assert_eq!(found.split(' ').next(), Some(expected), "{found}");
+    }
+}
+
+#[test]
+fn the_commit_refuses_each_loss_that_the_request_does_not_name() {
+    let mut world = World::running(with_folder(1, "v1"), 2);
+    let (current, command) = (world.db(), apply(&mut world, gated("db", 1, "v1")));
+    for accepted in ["", "data-hidden:ns/other", "data-deleted"] {
+        assert_refused(world.attempt(checked(command.clone(), accepted)), "--accept data-hidden:ns/db");
+        assert_eq!((world.db(), world.state.deployments().count()), (current, 1));
+    }
+    world.attempt(checked(command, "data-hidden:ns/db")).unwrap();
+    assert_ne!(world.db(), current);
+}
+
+#[test]
+fn a_second_copy_of_a_program_may_only_read_the_data_of_the_first() {
+    let mut world = World::running(single(&["data"]), 2);
+    let mut second = Specification { name: name("copy"), ..single(&["data"]) };
+    let command = apply(&mut world, second.clone());
+    assert_eq!(names(&world.state.consequences_of(command, world.now)), "two-writers:ns/copy");
+    second.volumes[0].permission = Permission::ReadOnly;
+    let command = apply(&mut world, second);
+    assert_eq!(names(&world.state.consequences_of(command, world.now)), "");
+}
+
+#[test]
+fn the_anonymous_volumes_of_a_deleted_worker_stay_until_a_user_names_them() {
+    let mut world = World::running(gated("db", 1, "volume1"), 2);
+    let data = world.data();
+    let delete_data = || Command::DeleteAnonymousVolumes { namespace: name("ns"), name: name("db") };
+    assert_refused(world.attempt(delete_data()), "uses its anonymous volumes");
+    for redeploys in [true, false] {
+        world.attempt(checked(Command::DeleteDeployments { ids: vec![world.db()] }, "")).unwrap();
+        world.run_for(10);
+        assert_eq!((world.state.deployments().count(), world.state.kept_volumes(data[&0].0).len()), (0, 1));
+        if redeploys {
+            world.deploy(gated("db", 1, "volume2")).unwrap();
+            world.run_for(15);
+            assert_eq!(world.data(), data);
+        }
+    }
+    for command in [Command::DeleteNamespace { name: name("ns") }, delete_data()] {
+        assert_refused(world.attempt(checked(command, "")), "data-deleted:ns/db");
+    }
+    assert_refused(world.attempt(checked(Command::RemoveNode { node: data[&0].0 }, "")), "data-hidden:");
+    world.attempt(checked(delete_data(), "data-deleted")).unwrap();
+    assert!(world.state.kept_volumes(data[&0].0).is_empty());
+}
+
+#[test]
+fn a_failed_update_does_not_return_to_a_volume_that_it_has_left() {
+    let mut world = World::running(single(&["data"]), 2);
+    let moved = MountSpec { source: "copy".into(), ..mount(VolumeKind::Volume, "data") };
+    world.deploy(Specification { image: "v2-broken".into(), ..with_mount(moved) }).unwrap();
+    world.run_for(90);
+    assert_eq!(world.deployment(world.db()).spec.volumes[0].source, "copy");
+}
+
+#[test]
+fn a_host_folder_is_used_on_the_node_that_has_it() {
+    for index in 0..3 {
+        let mut world = World::with_nodes(3);
+        let holder = world.state.nodes().nth(index).unwrap().id;
+        let mut command = apply(&mut world, with_folder(1, "v1"));
+        let Command::Apply { deployments, .. } = &mut command else { unreachable!() };
+        deployments[0].folder_nodes = vec![holder];
+        world.attempt(command).unwrap();
+        world.run_for(5);
+        assert_eq!(world.slots()[&0].node, holder);
+    }
+}

@@ -1,0 +1,49 @@
+//! Gives the objects of format 6 the defaults that protect data.
+
+use std::sync::Arc;
+
+use ring_state::{Action, BackupTarget, Command, Deployment, Row, RowKey, SnapshotPlan, State};
+use ring_types::{Kind, Specification};
+
+use crate::migrate::steps::Replayed;
+
+/// Format 6 does not store whether a user has written `replace`. The next apply of such a manifest sets it again, in place.
+pub(super) fn keep_anonymous_volumes(spec: &mut Arc<Specification>) {
+    if spec.kind == Kind::Worker && !spec.keep_anonymous {
+        Arc::make_mut(spec).keep_anonymous = true;
+    }
+}
+
+pub(super) fn schedule_snapshots(state: &mut State) {
+    let has_plan = state.backup_targets().any(|target| target.snapshot_plan.is_some());
+    if let Some(target) = state.default_backup_target().filter(|_| !has_plan).cloned() {
+        let snapshot_plan = Some(SnapshotPlan::hourly(target.created_at));
+        state.put_migrated(Row::BackupTarget(Arc::new(BackupTarget { snapshot_plan, ..BackupTarget::clone(&target) })));
+    }
+}
+
+/// The old rules deleted the anonymous volumes together with their worker, so the hosts no longer have them. They also forgot the
+/// node of its ports.
+pub(super) fn forget_deleted_data(entry: &Replayed<'_>, state: &mut State) {
+    if let Command::Plan { actions } = entry.command() {
+        for action in actions {
+            let Action::ForgetDeployment { deployment } = action else { continue };
+            let Some(forgotten) = entry.before.deployment(*deployment) else { continue };
+            let (namespace, name) = (&forgotten.spec.namespace, &forgotten.spec.name);
+            let is_gone = state.deployments_named(namespace, name).next().is_none();
+            let homes = state.homes_named(namespace, name).filter(|home| is_gone && home.folders.is_empty());
+            for key in homes.map(|home| home.key()).collect::<Vec<_>>() {
+                state.delete_migrated(&RowKey::SlotHome(Box::new(key)));
+            }
+        }
+        return;
+    }
+    for row in entry.written(state) {
+        let Row::Deployment(new) = row else { continue };
+        let mut earlier = entry.before.deployments_named(&new.spec.namespace, &new.spec.name);
+        if new.volume_origin.is_some() && earlier.all(|old| old.deleting && old.id != new.id) {
+            let empty = Deployment { volume_origin: None, anonymous_volumes: Vec::new(), ..Deployment::clone(&new) };
+            state.put_migrated(Row::Deployment(Arc::new(empty)));
+        }
+    }
+}

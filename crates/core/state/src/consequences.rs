@@ -1,0 +1,63 @@
+//! Compares the state before and after a change, and finds its effects on data, protection and availability.
+//!
+//! Plans show the result, and the commit refuses each harmful consequence that the request does not accept. So the kinds and the
+//! objects are rules of the data format. The texts never enter the state, and can change.
+
+mod availability;
+mod data;
+mod hosts;
+mod protection;
+mod succession;
+mod writers;
+
+use ring_types::{Accepted, Consequence, RequestId, Timestamp};
+
+use self::succession::{changed_versions, successions};
+use crate::commands::refusal::reason;
+use crate::{Command, Entry, RefusalReason, State};
+
+/// All consequences of the step from `before` to `after`, the worst first.
+pub fn consequences(before: &State, after: &State) -> Vec<Consequence> {
+    let mut found = of_deployments(before, after);
+    found.extend(data::of_homes(before, after));
+    found.extend(data::of_volumes(before, after));
+    found.extend(data::of_transfers(before, after));
+    found.extend(protection::of_releases(before, after));
+    found.extend(protection::of_targets(before, after));
+    found.extend(hosts::of_nodes(before, after));
+    found.sort();
+    found.dedup();
+    found
+}
+
+/// The consequences of new and changed versions. The object of each is a deployment.
+pub(crate) fn of_deployments(before: &State, after: &State) -> Vec<Consequence> {
+    let versions = changed_versions(before, after);
+    let mut found = Vec::new();
+    for step in successions(before, after, &versions) {
+        found.extend(step.lasting(|old| data::of_mounts(&step, old)));
+        found.extend(data::of_anonymous_volumes(&step));
+        found.extend(step.lasting(|old| protection::of_routes(&step, old, &versions)));
+        found.extend(step.lasting(|old| protection::of_settings(&step, old)));
+        found.extend(availability::of_update(&step, &versions));
+    }
+    found.extend(versions.iter().flat_map(|new| writers::second_writers(before, after, new)));
+    found
+}
+
+pub(crate) fn check_consequences(before: &State, after: &State, accepted: &Accepted) -> Result<(), RefusalReason> {
+    let refused = accepted.refused(&consequences(before, after));
+    if refused.is_empty() {
+        return Ok(());
+    }
+    Err(reason!(Harmful, losses = refused.iter().map(Consequence::name).collect::<Accepted>()))
+}
+
+impl State {
+    /// The consequences that a command would have. A refused one has none.
+    pub fn consequences_of(&self, command: Command, at: Timestamp) -> Vec<Consequence> {
+        let mut after = self.clone();
+        after.apply(self.revision().next(), &Entry { at, request: RequestId::NONE, command });
+        consequences(self, &after)
+    }
+}
