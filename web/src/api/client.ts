@@ -8,6 +8,8 @@ export class ApiError extends Error {
   constructor(
     readonly status: number,
     message: string,
+    /** The losses for which the server has refused the request. */
+    readonly losses: Api["Consequence"][] = [],
   ) {
     super(message);
   }
@@ -34,10 +36,21 @@ export async function send(path: string, init: RequestInit): Promise<Response> {
     if (user) endedSession.set(user);
     session.set(null);
   }
-  throw new ApiError(
-    response.status,
-    describe(await response.json().catch(() => ({}))) || `The reply has the status ${response.status}.`,
-  );
+  const problem: Api["Problem"] = await response.json().catch(() => ({}));
+  throw new ApiError(response.status, describe(problem) || `The reply has the status ${response.status}.`, problem.consequences);
+}
+
+/** The losses that the user has accepted for the running action. Only one dialog is open at a time. */
+let accepted: Api["Consequence"][] = [];
+
+/** Runs an action whose changes may cause these losses. */
+export async function accepting<T>(losses: Api["Consequence"][], action: () => Promise<T>): Promise<T> {
+  accepted = losses;
+  try {
+    return await action();
+  } finally {
+    accepted = [];
+  }
 }
 
 export async function request<T>(method: string, path: string, body?: object, cancel?: AbortSignal): Promise<T> {
@@ -46,7 +59,10 @@ export async function request<T>(method: string, path: string, body?: object, ca
     method,
     signal,
     body: JSON.stringify(body),
-    headers: body ? { "Content-Type": "application/json" } : {},
+    headers: {
+      ...(body && { "Content-Type": "application/json" }),
+      ...(accepted.length > 0 && { "Ring-Accept": accepted.map(({ kind, object }) => `${kind}:${object}`).join(",") }),
+    },
   });
   return JSON.parse((await response.text()) || "null");
 }

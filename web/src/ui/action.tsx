@@ -1,11 +1,13 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { messageOf } from "../api/client";
+import { ApiError, accepting, messageOf } from "../api/client";
 import { reloadResources } from "../api/resource";
+import type { Api } from "../api/types";
 import { outage } from "../state/live";
 import { route } from "../state/route";
 import { can, type Permission } from "../state/session";
 import { Store, useStore } from "../state/store";
+import { Consequences } from "./consequences";
 import { Loading, Notice } from "./layout";
 
 const TOAST_MS = 5000;
@@ -13,6 +15,7 @@ const TOAST_MS = 5000;
 /** What an action would do. Without `run`, there is nothing to confirm. */
 export interface Preview {
   view: ComponentChildren;
+  consequences?: Api["Consequence"][];
   run?(): Promise<unknown>;
 }
 
@@ -87,6 +90,10 @@ function Confirmation({ action }: { action: Props }) {
   const dialog = useRef<HTMLDialogElement>(null);
   const { shown, load } = usePreview(action);
   const [warnings, setWarnings] = useState<string[]>([]);
+  const [refused, setRefused] = useState<Api["Consequence"][]>([]);
+  const consequences = [...(shown?.consequences ?? []), ...refused];
+  // The dialog has shown these losses, and its button names them.
+  const losses = consequences.filter(({ harmful }) => harmful);
   const run = warnings.length ? undefined : (action.run ?? shown?.run);
   useLayoutEffect(() => {
     dialog.current?.showModal();
@@ -100,10 +107,15 @@ function Confirmation({ action }: { action: Props }) {
   };
   const { busy, error, submit } = useSubmit(async (form) => {
     if (!run) return;
-    const reply = await run(form).catch((failure) => {
+    let reply: unknown;
+    try {
+      reply = await accepting(losses, () => run(form));
+    } catch (failure) {
       if (!dialog.current) toast.set(`${action.label} failed: ${messageOf(failure)}`);
-      throw failure;
-    });
+      if (!(failure instanceof ApiError && failure.losses.length)) throw failure;
+      setRefused([...refused, ...failure.losses]);
+      return;
+    }
     const found = warningsOf(reply);
     // A warning can contain a command to copy, so it stays until the user closes it.
     if (found.length && dialog.current) {
@@ -122,7 +134,10 @@ function Confirmation({ action }: { action: Props }) {
       aria-describedby="effect"
       onCancel={close}
     >
-      <form onSubmit={submit} onChange={(event) => load(event.currentTarget)}>
+      <form onSubmit={submit} onChange={(event) => {
+        setRefused([]);
+        void load(event.currentTarget);
+      }}>
         <h2 id="question">
           {action.label}: {action.subject}
         </h2>
@@ -131,6 +146,7 @@ function Confirmation({ action }: { action: Props }) {
         </p>
         {action.children}
         {action.preview && (shown ? shown.view : <Loading />)}
+        {!warnings.length && <Consequences all={consequences} />}
         {warnings.map((text) => (
           <Notice key={text} tone="warn" title={`${action.done}, with a warning`} text={text} />
         ))}
@@ -140,8 +156,8 @@ function Confirmation({ action }: { action: Props }) {
             {busy || warnings.length || (shown && !run) ? "Close" : (action.dismiss ?? "Cancel")}
           </button>
           {run && (
-            <button type="submit" class={action.danger ? "danger" : "primary"} aria-disabled={busy}>
-              {action.label}
+            <button type="submit" class={action.danger || losses.length ? "danger" : "primary"} aria-disabled={busy}>
+              {losses.length ? `${action.label} and accept the loss` : action.label}
             </button>
           )}
         </div>

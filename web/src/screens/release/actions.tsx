@@ -41,6 +41,7 @@ export function RollbackAction({ newest, history, to }: Props & { to?: number })
     const plan = await post(newest, "rollback", { ...body, dry_run: true });
     return {
       view: <Plan plan={plan} history={history} />,
+      consequences: plan.consequences,
       // After a newer release, the rollback would not make the changes that the dialog shows.
       run: () => post(newest, "rollback", { ...body, to: plan.to, if_release: plan.from }),
     };
@@ -71,10 +72,10 @@ export function AbortAction({ newest, history }: Props) {
       danger
       effect="ring cancels the updates and canaries of this release. Finished deployments return to the last release that has succeeded."
       done="Release aborted"
-      preview={async () => ({
-        view: <Plan plan={await post(newest, "abort", { ...body, dry_run: true })} history={history} />,
-        run: () => post(newest, "abort", body),
-      })}
+      preview={async () => {
+        const plan = await post(newest, "abort", { ...body, dry_run: true });
+        return { view: <Plan plan={plan} history={history} />, consequences: plan.consequences, run: () => post(newest, "abort", body) };
+      }}
     />
   );
 }

@@ -18,7 +18,7 @@ export function BackUp({ volume, targets }: { volume: Volume; targets: string[] 
       label="Back up now"
       subject={fullName(volume)}
       needs="volumes:write"
-      effect="ring stores one backup. With the target and mode of the manifest, its retention then deletes older backups."
+      effect="ring stores one backup. It deletes no other backup, and does not expire."
       done="Backup started"
       run={(form) => request("POST", `/backups/${fullName(volume)}`, filled(form))}
     >
@@ -36,7 +36,7 @@ export function BackUp({ volume, targets }: { volume: Volume; targets: string[] 
       <label>
         Mode
         <select name="mode">
-          {volume.backup_mode && <option value="">As in the manifest</option>}
+          {volume.backup_mode && <option value="">As in its policy</option>}
           <option value="pause">Pause: freeze the writers briefly</option>
           <option value="live">Live: copy files while they change</option>
         </select>
