@@ -4,6 +4,7 @@
 //! To add a command, extend `Step`, and check its promise in `user.rs`. CONTRIBUTING.md lists the variables for long runs.
 
 mod data;
+mod mistakes;
 mod oracle;
 mod pipeline;
 mod project;
