@@ -6,6 +6,7 @@
 mod state;
 
 use prost::Message;
+use ring_api::manifest::compose::read_env_file;
 use ring_api::manifest::{Manifest, Node, Variables, interpolate, interpolate_text};
 use ring_api::query::{DeploymentQuery, EventQuery, HealthCheckQuery, LogQuery};
 use ring_proto::agent::v1::agent_message::Message as FromAgent;
@@ -41,7 +42,7 @@ fn variables() -> Variables {
 pub fn manifest(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
     let Ok(mut tree) = Node::from_yaml(text) else { return };
-    let _ = interpolate(&mut tree, &variables(), false);
+    let _ = interpolate(&mut tree, &variables());
     let read = Manifest::from_tree(&tree);
     let sent = Manifest::from_json(tree.to_json().to_string().as_bytes());
     if let Ok(read) = read {
@@ -69,7 +70,7 @@ pub fn json(data: &[u8]) {
 pub fn interpolation(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
     let (file, text) = text.split_once("\n\n").unwrap_or(("A=1", text));
-    let variables = Variables::from_env_file(file).unwrap_or_default();
+    let variables = Variables::from_pairs(read_env_file(file, &Variables::default()).unwrap_or_default());
     let Ok((out, unset)) = interpolate_text(text, &variables) else { return };
     if !text.contains('$') {
         assert_eq!((out.as_str(), unset.len()), (text, 0));

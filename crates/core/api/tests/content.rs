@@ -127,13 +127,13 @@ deployments:
 #[test]
 fn the_forms_of_compose_are_replaced() {
     let mut tree = Node::from_yaml(FORMS).unwrap();
-    let found = interpolate(&mut tree, &Variables::from_pairs([("TAG", "v1")]), true);
+    let found = interpolate(&mut tree, &Variables::from_pairs([("TAG", "v1")]));
     assert_eq!((found.violations.len(), found.warnings.len()), (0, 0));
     let manifest = Manifest::from_tree(&tree).unwrap();
     let spec = &manifest.deployments[0].spec;
     assert_eq!(["A", "B", "C", "D", "discovery.type"].map(|name| value(spec, name)), ["v1", "7", "on", "v1", "single-node"]);
     assert_eq!(spec.command[2], "echo \"$A\"");
-    let found = interpolate(&mut Node::from_yaml(FORMS).unwrap(), &Variables::default(), false);
+    let found = interpolate(&mut Node::from_yaml(FORMS).unwrap(), &Variables::default());
     assert_eq!(found.violations[0].property_path, "deployments.forms.environment.A");
     assert!(found.violations[0].message.contains("set TAG"), "{:?}", found.violations);
 }
@@ -146,7 +146,7 @@ proptest! {
         let manifest = Manifest::from_json(json.as_bytes()).unwrap();
         prop_assert_eq!(value(&manifest.deployments[0].spec, "V"), &text);
         let mut tree = Node::from_json(json.replace('$', "$$").as_bytes()).unwrap();
-        interpolate(&mut tree, &Variables::default(), true);
+        interpolate(&mut tree, &Variables::default());
         let manifest = Manifest::from_tree(&tree).unwrap();
         prop_assert_eq!(value(&manifest.deployments[0].spec, "V"), &text);
     }

@@ -51,7 +51,7 @@ fn commands_keep_the_variables_that_ring_sets() {
     {
         let mut written =
             tree(&format!("{fields}, command: [sh, -c, 'echo $RING_INDEX $RING_COMPLETIONS $RING_SCHEDULED_TIME']"));
-        let found = interpolate(&mut written, &Variables::default(), true).violations;
+        let found = interpolate(&mut written, &Variables::default()).violations;
         assert_eq!(!found.is_empty(), unset, "{fields}: {found:?}");
     }
 }

@@ -11,3 +11,4 @@ mod reference;
 mod schema;
 mod server;
 mod validator;
+mod variables;

@@ -23,7 +23,7 @@ async fn every_manifest_of_the_guide_applies() {
     let mut names = Vec::new();
     for text in GUIDE.map(|manifest| manifest.text).into_iter().chain([FOUR]) {
         let mut tree = Node::from_yaml(text).unwrap();
-        assert!(interpolate(&mut tree, &variables, true).violations.is_empty());
+        assert!(interpolate(&mut tree, &variables).violations.is_empty());
         let reply = admin.post("/deployments", &tree.to_json()).await.expect(200);
         for one in reply["deployments"].as_array().unwrap() {
             assert_eq!(one["outcome"], "created", "{one}");

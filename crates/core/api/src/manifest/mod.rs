@@ -34,5 +34,7 @@ pub use local_mounts::convert_local_mounts;
 pub use schema::{request_schemas, schema};
 pub use syntax::{Entry, MAX_DEPLOYMENTS, MAX_MISTAKES, ManifestError, Node, Value};
 pub use table::{Field, Section};
-pub use variables::{EnvFileError, ExpandError, Interpolated, TooLong, Unset, Variables, expand, interpolate, interpolate_text};
+pub use variables::{
+    EnvFileError, EnvReader, ExpandError, Interpolated, Needed, TooLong, Variables, expand, interpolate, interpolate_text,
+};
 pub use write::{release_to_manifest, to_manifest};

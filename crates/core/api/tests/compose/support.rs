@@ -3,9 +3,9 @@
 use std::io;
 use std::path::Path;
 
-use ring_api::manifest::client_fields::{ClientFields, take_client_fields, take_env_files, take_variables};
+use ring_api::manifest::client_fields::{ClientFields, replace_variables, take_client_fields};
 use ring_api::manifest::compose::{Loaded, Options, Project, load};
-use ring_api::manifest::{Manifest, ManifestError, Node, Variables, interpolate, take_in_files_as_bytes};
+use ring_api::manifest::{Manifest, ManifestError, Needed, Node, Variables, take_in_files_as_bytes};
 use ring_types::Specification;
 
 pub(super) const HOME: &str = "/home/me";
@@ -43,9 +43,8 @@ pub(super) fn apply(project: &Project<'_>, options: &Options) -> Result<Applied,
         let read = |path: &str| (project.read)(path).map(|bytes| String::from_utf8(bytes).unwrap());
         tree = Node::from_yaml(&tree.to_yaml()?)?;
         let given = options.environment.clone().overridden_by(Variables::from_pairs([("PWD", project.folder.to_str().unwrap())]));
-        let variables = take_variables(&mut tree, &given, &read, &mut Vec::new()).map_err(ManifestError::Invalid)?;
-        violations.extend(interpolate(&mut tree, &variables, true).violations);
-        violations.extend(take_env_files(&mut tree, &variables, &read, &mut Vec::new()));
+        let (_, found) = replace_variables(&mut tree, &given, &read, Needed::Everything).map_err(ManifestError::Invalid)?;
+        violations.extend(found.violations);
     }
     let (client, more) = take_client_fields(&mut tree, &loaded.namespace);
     let files = take_in_files_as_bytes(&mut tree, |path, _| (project.read)(path).map_err(|error| error.to_string()));

@@ -60,7 +60,7 @@ fn fields_with_an_effect_are_no_warning() {
 fn interpolate_without_a_boolean_is_a_warning() {
     for (value, count) in [("no", 1), ("[]", 1), ("False", 0), ("true", 0), ("null", 0)] {
         let mut tree = Node::from_yaml(&format!("configs: {{c: {{data: {{a: b}}, interpolate: {value}}}}}")).unwrap();
-        let warnings = interpolate(&mut tree, &Variables::default(), true).warnings;
+        let warnings = interpolate(&mut tree, &Variables::default()).warnings;
         assert_eq!(
             warnings,
             vec!["configs.c: interpolate is not a boolean, so it is ignored: write true or false (line 1)"; count]

@@ -8,46 +8,67 @@ use ring_types::{Rule, Violation, without_error_number};
 use super::edit::{add, deployments, take};
 use crate::manifest::fields::EnvFile;
 use crate::manifest::spellings::short_forms;
-use crate::manifest::syntax::{Node, Value, documents};
+use crate::manifest::syntax::{MAX_MISTAKES, Node, Value, documents};
 use crate::manifest::table::{FieldPath, FromNode, Reader};
 use crate::manifest::variables::dotenv::EnvReader;
-use crate::manifest::variables::{Variables, interpolate};
+use crate::manifest::variables::{Interpolated, Interpolator, Needed, Variables, incomplete_value, interpolate};
 
 type ReadText<'a> = &'a dyn Fn(&str) -> io::Result<String>;
 
-/// Removes the top-level `env_file`, and returns its values below the `given` ones. `cut` gets each value that lost a part.
-pub fn take_variables(
+/// Replaces the variables of a manifest, and its fields `env_file` with their values. Also returns all variables of the manifest.
+///
+/// # Errors
+/// The violations of the top-level `env_file`, without which the other results would mislead.
+pub fn replace_variables(
     tree: &mut Node,
     given: &Variables,
     read: ReadText<'_>,
-    cut: &mut Vec<Violation>,
-) -> Result<Variables, Vec<Violation>> {
+    needed: Needed,
+) -> Result<(Variables, Interpolated), Vec<Violation>> {
+    let variables = take_variables(tree, given, read, needed)?;
+    let mut walk = Interpolator::new(tree, &variables, needed);
+    walk.replace_values(tree);
+    let read_if_needed = |path: &str| if needed == Needed::Names { Ok(String::new()) } else { read(path) };
+    let violations = take_env_files(tree, &variables, &read_if_needed);
+    let mut found = walk.replace_commands(tree);
+    found.violations.extend(violations);
+    Ok((variables, found))
+}
+
+/// Removes the top-level `env_file`, and returns its values below the `given` ones.
+fn take_variables(tree: &mut Node, given: &Variables, read: ReadText<'_>, needed: Needed) -> Result<Variables, Vec<Violation>> {
     // In a single deployment, the field sets the environment of the instances.
     let field = if documents::is_deployment(tree) { None } else { take(tree, "env_file") };
     let Some(mut field) = field else { return Ok(given.clone()) };
     let (mut reader, at) = (Reader::default(), FieldPath::new("env_file", "manifest.env_file"));
-    let unset = interpolate(&mut field, given, true).violations;
+    let unset = interpolate(&mut field, given).violations;
     if !unset.is_empty() {
         return Err(unset.into_iter().map(|one| Violation { property_path: at.path.clone(), ..one }).collect());
     }
-    let values = read_files(&mut reader, &field, &at, given, read);
+    let mut values = read_files(&mut reader, &field, &at, given, read);
+    values.retain(|name, _| given.get(name).is_none());
+    if needed == Needed::Everything {
+        reader.violations.extend(problems(&values));
+    }
     if !reader.violations.is_empty() {
         return Err(reader.into_violations());
     }
-    Ok(Variables::from_pairs(used_values(values, |name| given.get(name).is_some(), cut)).overridden_by(given.clone()))
+    Ok(as_variables(&values).overridden_by(given.clone()))
 }
 
 /// Moves the values of the env files of each deployment into its `environment`. The variables must be replaced, because these
 /// values are final.
-pub fn take_env_files(tree: &mut Node, variables: &Variables, read: ReadText<'_>, cut: &mut Vec<Violation>) -> Vec<Violation> {
+fn take_env_files(tree: &mut Node, variables: &Variables, read: ReadText<'_>) -> Vec<Violation> {
     let mut reader = Reader::default();
     for (_, at, deployment) in deployments(tree) {
         let Some(field) = take(deployment, "env_file") else { continue };
-        let values = read_files(&mut reader, &field, &at.field("env_file"), variables, read);
+        let mut values = read_files(&mut reader, &field, &at.field("env_file"), variables, read);
         let mut environment = take(deployment, "environment").unwrap_or(Node { value: Value::Map(Vec::new()), line: field.line });
         short_forms::write_out_environment(&mut reader, &mut environment, &at.field("environment"));
         let written: BTreeSet<_> = environment.entries().unwrap_or_default().iter().map(|entry| entry.key.clone()).collect();
-        for (name, value) in used_values(values, |name| written.contains(name), cut) {
+        values.retain(|name, _| !written.contains(name));
+        reader.violations.extend(problems(&values));
+        for (name, (value, _)) in values {
             add(&mut environment, &name, Value::Text(value), field.line);
         }
         add(deployment, "environment", environment.value, environment.line);
@@ -58,9 +79,14 @@ pub fn take_env_files(tree: &mut Node, variables: &Variables, read: ReadText<'_>
 /// Each value, with the problem of one that refers to a variable without a value.
 type Values = BTreeMap<String, (String, Option<Violation>)>;
 
-fn used_values(values: Values, is_overridden: impl Fn(&str) -> bool, cut: &mut Vec<Violation>) -> Vec<(String, String)> {
-    let used = values.into_iter().filter(|(name, _)| !is_overridden(name));
-    used.inspect(|(_, (_, problem))| cut.extend(problem.clone())).map(|(name, (value, _))| (name, value)).collect()
+fn problems(values: &Values) -> impl Iterator<Item = Violation> {
+    values.values().filter_map(|(_, problem)| problem.clone()).take(MAX_MISTAKES)
+}
+
+fn as_variables(values: &Values) -> Variables {
+    let mut variables = Variables::from_pairs(values.iter().map(|(name, (value, _))| (name, value)));
+    variables.incomplete = values.iter().filter(|(_, (_, problem))| problem.is_some()).map(|(name, _)| name.clone()).collect();
+    variables
 }
 
 fn read_files(reader: &mut Reader, field: &Node, at: &FieldPath, variables: &Variables, read: ReadText<'_>) -> Values {
@@ -82,17 +108,14 @@ fn read_files(reader: &mut Reader, field: &Node, at: &FieldPath, variables: &Var
                 continue;
             }
         };
-        let earlier = values.iter().map(|(name, (value, _))| (name.clone(), value.clone()));
-        let known = Variables::from_pairs(earlier).overridden_by(variables.clone());
+        let known = as_variables(&values).overridden_by(variables.clone());
         let mut file = EnvReader::new(&known);
         let result = if raw { file.read_raw(&text) } else { file.read(&text) };
         reader.ok_or_fail(result.map_err(|error| format!("'{path}', {error}")), item, &at);
-        let incomplete = BTreeSet::from_iter(file.incomplete);
         for (name, value) in file.assignments {
-            let message =
-                || format!("'{path}' uses a variable without a value in {name}: set it, or keep the $ with single quotes");
-            let problem =
-                incomplete.contains(&name).then(|| Violation::new(&at.path, "manifest.env_file", Rule::Invalid, message()));
+            let violation =
+                || Violation::new(&at.path, "manifest.env_file", Rule::Invalid, format!("'{path}': {}", incomplete_value(&name)));
+            let problem = file.incomplete.contains(&name).then(violation);
             values.insert(name, (value, problem));
         }
     }

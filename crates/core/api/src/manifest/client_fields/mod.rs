@@ -4,7 +4,7 @@ mod edit;
 mod env_files;
 mod take;
 
-pub use env_files::{take_env_files, take_variables};
+pub use env_files::replace_variables;
 pub use take::{ClientFields, Position, WrittenBuild, WrittenUpload, placeholder, take_client_fields};
 
 pub use super::fields::{BuildFields, BuildSecretFields, SecretEntry, SecretOrigin};

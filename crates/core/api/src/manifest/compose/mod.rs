@@ -10,7 +10,7 @@ mod project;
 mod render;
 mod translate;
 
-pub use super::variables::dotenv::{read_env_file, read_raw_env_file};
+pub use super::variables::dotenv::read_env_file;
 pub use convert::{convert, load};
 pub use loader::{FILE_NAMES, is_compose};
 pub use project::{Conversion, Finding, Loaded, NestedVolume, Note, Options, Project, Source};

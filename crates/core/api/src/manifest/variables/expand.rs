@@ -9,7 +9,7 @@
 //!
 //! Words can contain variables.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::values::Variables;
 use crate::MAX_BODY;
@@ -34,24 +34,13 @@ pub enum ExpandError {
     Nested,
 }
 
-/// An expression that was not replaced.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unset {
-    /// The problem and its solution.
-    pub message: String,
-    /// The text requires a value: `${NAME:?message}`.
-    pub required: bool,
-}
-
-/// Replaces the variables in a text. Also returns each expression that was not replaced.
+/// Replaces the variables in a text. Also returns the problem of each expression that was not replaced.
 ///
 /// # Errors
 /// The result is too large, or the defaults are nested too deeply.
-pub fn expand(text: &str, variables: &Variables) -> Result<(String, Vec<Unset>), ExpandError> {
+pub fn expand(text: &str, variables: &Variables) -> Result<(String, Vec<String>), ExpandError> {
     let (out, problems) = expand_text(text, variables)?;
-    let unset =
-        |problem: Unresolved| Unset { message: problem.message(), required: problem.reason == UnresolvedReason::Required };
-    Ok((out, problems.into_iter().map(unset).collect()))
+    Ok((out, problems.iter().map(Unresolved::message).collect()))
 }
 
 /// As [`expand`], but returns only the names of the expressions that were not replaced.
@@ -91,7 +80,7 @@ pub(crate) struct Unresolved {
     pub(crate) reason: UnresolvedReason,
     /// The name of the variable, or the expression.
     name: String,
-    /// The message from the text, or the problem in the env file.
+    /// The message from the text.
     detail: String,
 }
 
@@ -105,8 +94,7 @@ impl Unresolved {
     pub(crate) fn summary(&self) -> String {
         let (name, detail) = (truncate(&self.name), truncate(&self.detail));
         match self.reason {
-            UnresolvedReason::Unset if detail.is_empty() => format!("variable '{name}' is not set"),
-            UnresolvedReason::Unset => format!("variable '{name}' is not set, because {detail}"),
+            UnresolvedReason::Unset => format!("variable '{name}' is not set"),
             UnresolvedReason::Required if detail.is_empty() => format!("variable '{name}' is required and not set"),
             UnresolvedReason::Required => format!("variable '{name}' is required: {detail}"),
             UnresolvedReason::UnsupportedSyntax => format!("unsupported variable syntax '{name}'"),
@@ -120,9 +108,10 @@ impl Unresolved {
         let (fact, name) = (self.summary(), truncate(&self.name));
         match self.reason {
             UnresolvedReason::Unset => format!(
-                "{fact}: set it in the environment or in --env-file, write ${{{name}:-default}}, or $${name} for the text itself"
+                "{fact}: set it in the environment or with -e FILE, write ${{{name}:-}} for an empty value, or $${name} for the \
+                 text itself"
             ),
-            UnresolvedReason::Required => format!("{fact} (set it in the environment or in --env-file)"),
+            UnresolvedReason::Required => format!("{fact} (set it in the environment or with -e FILE)"),
             UnresolvedReason::UnsupportedSyntax | UnresolvedReason::UnclosedBrace => {
                 format!("{fact}: write $$ for a dollar sign")
             }
@@ -136,15 +125,25 @@ impl Unresolved {
 enum VariableSyntax {
     /// `$NAME`, `${NAME}` and `$$`.
     Shell,
-    /// `${NAME}` only, and `$${` is the text `${`.
-    BracesOnly,
     /// As `Shell`, but a variable without a value is empty, and a word can contain pairs of braces.
     Compose,
+}
+
+/// What a command gets for a variable of its deployment.
+#[derive(Clone, Copy)]
+pub(super) enum Binding<'a> {
+    Value(&'a str),
+    /// The expression stays for the shell of the instance.
+    Shell,
 }
 
 /// The replacement of the variables in one text.
 pub(crate) struct Expander<'a> {
     variables: &'a Variables,
+    /// These names hide the variables.
+    pub(super) bindings: BTreeMap<&'a str, Binding<'a>>,
+    /// A variable in the result whose value is incomplete.
+    pub(crate) incomplete: Option<String>,
     syntax: VariableSyntax,
     /// Number of bytes that the result may still grow.
     pub(crate) remaining_bytes: usize,
@@ -157,16 +156,13 @@ impl<'a> Expander<'a> {
     pub(crate) const fn new(variables: &'a Variables, budget: usize) -> Self {
         Self {
             variables,
+            bindings: BTreeMap::new(),
+            incomplete: None,
             syntax: VariableSyntax::Shell,
             remaining_bytes: budget,
             unresolved: Vec::new(),
             reported: BTreeSet::new(),
         }
-    }
-
-    /// Uses the syntax of env files, where values such as `$2a$10$x` contain no variables.
-    pub(crate) fn for_env_file(variables: &'a Variables, budget: usize) -> Self {
-        Self { syntax: VariableSyntax::BracesOnly, ..Self::new(variables, budget) }
     }
 
     pub(crate) fn for_compose(variables: &'a Variables, budget: usize) -> Self {
@@ -209,11 +205,10 @@ impl<'a> Expander<'a> {
         if let Some(inside) = after.strip_prefix('{') {
             return self.expand_braced(out, text, inside, depth);
         }
-        let each = self.syntax != VariableSyntax::BracesOnly;
-        if after.starts_with(if each { "$" } else { "${" }) {
+        if after.starts_with('$') {
             return self.put(out, "$").map(|()| 2);
         }
-        let len = if each { name_len(after) } else { 0 };
+        let len = name_len(after);
         if len == 0 {
             return self.put(out, "$").map(|()| 1);
         }
@@ -232,6 +227,11 @@ impl<'a> Expander<'a> {
         match Conditional::read(rest) {
             _ if name.is_empty() => self.leave_unchanged(out, UnresolvedReason::UnsupportedSyntax, whole, whole)?,
             None if rest.is_empty() => self.value(out, name, whole)?,
+            _ if self.is_for_shell(name) && depth < MAX_NESTING => {
+                self.put(out, &whole[..name.len() + 2])?;
+                out.push_str(&self.expand_nested(rest, depth + 1)?);
+                self.put(out, "}")?;
+            }
             None => self.leave_unchanged(out, UnresolvedReason::UnsupportedSyntax, whole, whole)?,
             Some(_) if depth >= MAX_NESTING => self.leave_unchanged(out, UnresolvedReason::Nested, body, whole)?,
             Some(choice) => self.apply_operator(out, (name, whole), choice, depth)?,
@@ -246,7 +246,7 @@ impl<'a> Expander<'a> {
         choice: Conditional<'_>,
         depth: usize,
     ) -> Result<(), TooLong> {
-        let value = self.variables.get(name).filter(|value| !choice.not_empty || !value.is_empty());
+        let value = self.look_up(name).filter(|value| !choice.not_empty || !value.is_empty());
         match (choice.operator, value) {
             ('-' | '?', Some(value)) => self.put(out, value),
             ('+', None) => Ok(()),
@@ -260,8 +260,26 @@ impl<'a> Expander<'a> {
         }
     }
 
+    fn is_for_shell(&self, name: &str) -> bool {
+        matches!(self.bindings.get(name), Some(Binding::Shell))
+    }
+
+    fn look_up(&mut self, name: &str) -> Option<&'a str> {
+        match self.bindings.get(name) {
+            Some(Binding::Value(value)) => Some(value),
+            Some(Binding::Shell) => None,
+            None => {
+                if self.variables.incomplete.contains(name) {
+                    self.incomplete = Some(name.to_owned());
+                }
+                self.variables.get(name)
+            }
+        }
+    }
+
     fn value(&mut self, out: &mut String, name: &str, written: &str) -> Result<(), TooLong> {
-        match self.variables.get(name) {
+        match self.look_up(name) {
+            _ if self.is_for_shell(name) => self.put(out, written),
             Some(value) => self.put(out, value),
             None if self.syntax == VariableSyntax::Compose => self.leave_unchanged(out, UnresolvedReason::Unset, name, ""),
             None => self.leave_unchanged(out, UnresolvedReason::Unset, name, written),
@@ -269,8 +287,7 @@ impl<'a> Expander<'a> {
     }
 
     fn leave_unchanged(&mut self, out: &mut String, reason: UnresolvedReason, name: &str, written: &str) -> Result<(), TooLong> {
-        let detail = if reason == UnresolvedReason::Unset { self.variables.unset_reason(name) } else { "" };
-        self.add_unresolved(reason, name, detail.to_owned());
+        self.add_unresolved(reason, name, String::new());
         self.put(out, written)
     }
 
@@ -316,6 +333,22 @@ fn find_closing_brace(text: &str, opening: &str) -> Option<usize> {
         }
     }
     None
+}
+
+/// Each name after a dollar sign, with the position of that sign.
+pub(super) fn references(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    let mut from = 0;
+    std::iter::from_fn(move || {
+        loop {
+            let at = from + text[from..].find('$')?;
+            let after = &text[at + 1..];
+            from = at + if after.starts_with('$') { 2 } else { 1 };
+            let inside = after.strip_prefix('{').unwrap_or(after);
+            if name_len(inside) > 0 {
+                return Some((at, &inside[..name_len(inside)]));
+            }
+        }
+    })
 }
 
 fn name_len(text: &str) -> usize {
@@ -376,8 +409,8 @@ mod tests {
             ("${EMPTY:?}", "variable 'EMPTY' is required and not set"),
         ] {
             let (out, unset) = expand(written, &variables()).unwrap();
-            assert_eq!((out.as_str(), unset.len(), unset[0].required), (written, 1, true));
-            assert!(unset[0].message.starts_with(message), "{}", unset[0].message);
+            assert_eq!((out.as_str(), unset.len()), (written, 1));
+            assert!(unset[0].starts_with(message), "{}", unset[0]);
         }
     }
 

@@ -1,13 +1,15 @@
 //! The values of variables.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::manifest::syntax::truncate;
 
 /// Variables with their values.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Variables {
     pub(super) values: BTreeMap<String, String>,
-    /// Variables of an env file without a value, and the reason: another variable has no value.
-    pub(super) unset: BTreeMap<String, String>,
+    /// The variables whose value has lost a part, because it uses a variable without a value.
+    pub(crate) incomplete: BTreeSet<String>,
 }
 
 impl std::fmt::Debug for Variables {
@@ -20,7 +22,7 @@ impl std::fmt::Debug for Variables {
 impl Variables {
     /// Creates variables from names and values.
     pub fn from_pairs<K: Into<String>, V: Into<String>>(pairs: impl IntoIterator<Item = (K, V)>) -> Self {
-        Self { values: pairs.into_iter().map(|(k, v)| (k.into(), v.into())).collect(), unset: BTreeMap::new() }
+        Self { values: pairs.into_iter().map(|(k, v)| (k.into(), v.into())).collect(), incomplete: BTreeSet::new() }
     }
 
     /// The environment of this process. Variables that are not UTF-8 are ignored.
@@ -31,6 +33,8 @@ impl Variables {
     /// Adds the variables of `other`, which have priority.
     #[must_use]
     pub fn overridden_by(mut self, other: Self) -> Self {
+        self.incomplete.retain(|name| !other.values.contains_key(name));
+        self.incomplete.extend(other.incomplete);
         self.values.extend(other.values);
         self
     }
@@ -40,30 +44,17 @@ impl Variables {
         self.values.get(name).map(String::as_str)
     }
 
-    /// Why a variable of an env file has no value. Empty if the reason is unknown.
-    pub(crate) fn unset_reason(&self, name: &str) -> &str {
-        self.unset.get(name).map_or("", String::as_str)
+    /// The problem of each value of an env file that uses a variable without a value, and its solution.
+    pub fn incomplete_values(&self) -> impl Iterator<Item = String> {
+        self.incomplete.iter().map(|name| incomplete_value(name))
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_environment_wins() {
-        let file = Variables::from_pairs([("A", "file"), ("B", "file")]);
-        let all = file.overridden_by(Variables::from_pairs([("A", "env")]));
-        assert_eq!((all.get("A"), all.get("B")), (Some("env"), Some("file")));
-        let environment = Variables::from_pairs([("A", "env")]);
-        let all = environment.with_env_file("A=file\nB=${A}\n").unwrap();
-        assert_eq!((all.get("A"), all.get("B")), (Some("env"), Some("env")));
-    }
-
-    #[test]
-    fn a_value_that_needs_a_missing_variable_is_missing_too() {
-        let all = Variables::from_env_file("A=x${GONE}\nB=${A:-y}\nC=1\nC=${GONE}\n").unwrap();
-        assert_eq!((all.get("A"), all.get("B"), all.get("C")), (None, Some("y"), None));
-        assert_eq!(all.unset_reason("A"), "line 1 of the env file is incomplete: variable 'GONE' is not set");
-    }
+/// The unset name is omitted, because it is often a part of a password.
+pub(crate) fn incomplete_value(name: &str) -> String {
+    format!(
+        "the value of {} uses a variable that is not set: set it, write ${{NAME:-}} for an empty value, or keep the $ with \
+         single quotes",
+        truncate(name)
+    )
 }
