@@ -7,3 +7,4 @@ mod loading;
 mod meaning;
 mod mounts;
 mod support;
+mod unset;

@@ -38,6 +38,7 @@ pub fn load(project: &Project<'_>, options: &Options) -> Result<Loaded, Manifest
         external_configs: needs.configs.into_iter().collect(),
         nested_volumes: needs.nested.into_iter().collect(),
         grouped_for_ports: needs.grouped_for_ports,
+        unset: needs.unset,
         origins,
     })
 }

@@ -116,6 +116,9 @@ pub struct Loaded {
     pub nested_volumes: Vec<NestedVolume>,
     /// The services that are in the placement group only because of their ports on the loopback address.
     pub grouped_for_ports: Vec<String>,
+    /// Each service with a field of its deployment that was made with a variable without a value: `command`, `entrypoint`,
+    /// `health_checks` or `environment.NAME`. The deployment lacks the last one if the service only passes the variable on.
+    pub unset: Vec<(String, String)>,
     /// The places in the Compose files, by the path in the manifest.
     pub(super) origins: BTreeMap<String, Finding>,
 }

@@ -71,7 +71,7 @@ pub(crate) fn load(project: &Project<'_>, options: &Options, report: &Report) ->
     if let Some(doubt) = doubt {
         report.reject(&root["services"], doubt);
     }
-    for name in read.iter().flat_map(|reader| &reader.incomplete).chain(&further.incomplete) {
+    for name in &variables.incomplete {
         report.incomplete_value(&root["services"], name);
     }
     let (mut all_env_files, env_files) = (resolver.env_files, [further_files, env_files.unwrap_or_default()].concat());

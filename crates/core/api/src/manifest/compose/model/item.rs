@@ -117,6 +117,11 @@ impl Item {
         self.text().is_some_and(|text| text.unset().next().is_some())
     }
 
+    /// True if a text of any level was made with a variable without a value.
+    pub(crate) fn lacks_value(&self) -> bool {
+        self.scalars().into_iter().filter_map(Self::text).any(Text::lacks_value)
+    }
+
     pub(crate) fn items(&self) -> &[Self] {
         if let Data::List(items) = &self.data { items } else { &[] }
     }

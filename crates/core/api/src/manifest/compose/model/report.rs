@@ -49,14 +49,18 @@ impl Report {
 
     pub(crate) fn unset_variable(&self, place: &Item, name: &str) {
         let reason = "variables without a value are empty, as in Compose: set {} in .env or in the environment";
-        self.warn_about(Rank::Value, place, name, reason);
-        self.0.borrow_mut().entry((Rank::Value, reason.to_owned())).or_default().has_unset_variable = true;
+        self.warn_about_unset(place, name, reason);
     }
 
     /// Warns about a variable of an env file. The unset name is omitted, because it is often a part of a password.
     pub(crate) fn incomplete_value(&self, place: &Item, name: &str) {
         let reason = "an env file uses a variable without a value in {}: set it, or keep the $ with single quotes";
+        self.warn_about_unset(place, name, reason);
+    }
+
+    fn warn_about_unset(&self, place: &Item, name: &str, reason: &str) {
         self.warn_about(Rank::Value, place, name, reason);
+        self.0.borrow_mut().entry((Rank::Value, reason.to_owned())).or_default().has_unset_variable = true;
     }
 
     /// Takes the errors and the warnings.

@@ -8,6 +8,8 @@ use crate::manifest::variables::{Expander, Variables};
 pub(crate) struct Text {
     value: String,
     references: Vec<Reference>,
+    /// It uses a value of an env file that has lost a part.
+    is_incomplete: bool,
 }
 
 #[derive(Clone)]
@@ -28,7 +30,7 @@ pub(crate) fn mentions(written: &str, variable: &str) -> bool {
 
 impl From<&str> for Text {
     fn from(value: &str) -> Self {
-        Self { value: value.to_owned(), references: Vec::new() }
+        Self { value: value.to_owned(), ..Self::default() }
     }
 }
 
@@ -44,6 +46,7 @@ impl Text {
                 Err(error) => return (text, vec![error.to_string()]),
             };
             *budget = work.remaining_bytes;
+            text.is_incomplete |= work.incomplete.is_some();
             let mut unset = Vec::new();
             for problem in &work.unresolved {
                 match problem.unset() {
@@ -111,6 +114,11 @@ impl Text {
         self.references.iter().flat_map(|reference| &reference.unset).map(String::as_str)
     }
 
+    /// True if a variable without a value is a part of the text, also through an env file.
+    pub(crate) fn lacks_value(&self) -> bool {
+        self.is_incomplete || self.unset().next().is_some()
+    }
+
     /// The expression that has produced the byte at `index`.
     pub(crate) fn expression_at(&self, index: usize) -> Option<&str> {
         self.references.iter().find(|reference| reference.range.contains(&index)).map(|reference| reference.expression.as_str())
@@ -120,7 +128,11 @@ impl Text {
     pub(crate) fn slice(&self, Range { start, end }: Range<usize>) -> Self {
         let inside = self.references.iter().filter(|one| start <= one.range.start && one.range.end <= end);
         let moved = |one: &Reference| Reference { range: one.range.start - start..one.range.end - start, ..one.clone() };
-        Self { value: self.value[start..end].to_owned(), references: inside.map(moved).collect() }
+        Self {
+            value: self.value[start..end].to_owned(),
+            references: inside.map(moved).collect(),
+            is_incomplete: self.is_incomplete,
+        }
     }
 
     pub(crate) fn append(&mut self, other: &Self) {
@@ -128,6 +140,7 @@ impl Text {
         let moved = |one: &Reference| Reference { range: one.range.start + start..one.range.end + start, ..one.clone() };
         self.references.extend(other.references.iter().map(moved));
         self.value.push_str(&other.value);
+        self.is_incomplete |= other.is_incomplete;
     }
 
     /// Splits the text with `split`, which sees each variable as one letter.

@@ -27,6 +27,7 @@ pub(crate) struct Needs {
     pub(crate) configs: BTreeSet<String>,
     pub(crate) nested: BTreeSet<NestedVolume>,
     pub(crate) grouped_for_ports: Vec<String>,
+    pub(crate) unset: Vec<(String, String)>,
 }
 
 pub(super) struct Service<'a> {

@@ -1,20 +1,27 @@
 //! Environment variables and labels, with their files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::context::{Context, Service};
 use crate::manifest::compose::model::paths::resolve;
 use crate::manifest::compose::model::{Data, Item, Rank, Text};
-use crate::manifest::variables::Variables;
-use crate::manifest::variables::dotenv::EnvReader;
+use crate::manifest::variables::{EnvReader, Variables, expand};
 
 type Values = BTreeMap<String, String>;
 
-pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item) {
+/// Returns the names whose value is absent or has lost a part, because a variable has no value.
+pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item) -> BTreeSet<String> {
     let written = &service["environment"];
     let own = with_inherited(cx, written);
     let variables = service.item.file().map_or(&cx.merged.variables, |file| &file.variables);
-    let known = Variables::from_pairs(own.entries().map(|(name, value)| (name, value.as_str()))).overridden_by(variables.clone());
+    let lacks_value = |(name, value): &(&str, &Item)| match value.text() {
+        Some(text) => text.lacks_value(),
+        None => variables.get(name).is_none() || variables.incomplete.contains(*name),
+    };
+    let mut unset: BTreeSet<_> = written.entries().filter(lacks_value).map(|(name, _)| name.to_owned()).collect();
+    let mut own_values = Variables::from_pairs(own.entries().map(|(name, value)| (name, value.as_str())));
+    own_values.incomplete = unset.iter().filter(|name| own.find(name).is_some()).cloned().collect();
+    let known = own_values.clone().overridden_by(variables.clone());
     let mut reader = EnvReader::new(&known);
     for file in service["env_file"].children() {
         if let Err(error) = read_file(cx, file, &mut reader) {
@@ -23,16 +30,35 @@ pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item)
     }
     for name in reader.incomplete.iter().filter(|name| written.find(name).is_none()) {
         cx.report.incomplete_value(&service["env_file"], name);
+        unset.insert(name.clone());
     }
     // A name without a value also removes the value of a file.
     let from_files: Values = reader.assignments.into_iter().filter(|(name, _)| written.find(name).is_none()).collect();
+    unset.extend(reader.absent.into_iter().filter(|name| written.find(name).is_none() && !from_files.contains_key(name)));
     if cx.keep_variables {
+        report_hidden(cx, service, Variables::from_pairs(from_files.clone()).overridden_by(own_values));
         refer_to_files(cx, service, &own, &from_files, out);
         out.set("environment", own);
     } else {
         out.set("environment", below(&own, from_files));
     }
     out.set("labels", labels(cx, service, variables));
+    unset
+}
+
+/// In the commands of a manifest, the variables of the deployment hide those of the workstation.
+fn report_hidden(cx: &Context<'_>, service: &Service<'_>, own: Variables) {
+    let outer = &cx.merged.manifest_variables;
+    let inner = outer.clone().overridden_by(own);
+    for item in [&service["command"], &service["entrypoint"], &service["healthcheck"]["test"]].into_iter().flat_map(Item::scalars)
+    {
+        let template = item.text().map(Text::template).unwrap_or_default();
+        if expand(&template, &inner) != expand(&template, outer) {
+            let reason = "a manifest takes a variable of this command from the environment of the service, which has another \
+                          value: rename one of the two variables";
+            cx.report.warn(Rank::Value, item, reason);
+        }
+    }
 }
 
 /// A name without a value takes that of the variable, and is absent if the variable has none.

@@ -1,5 +1,7 @@
 //! Assembles the manifest from the parts of all services.
 
+use std::collections::BTreeSet;
+
 use super::context::{Context, Needs, Service};
 use super::files::Files;
 use super::volumes::Volumes;
@@ -12,11 +14,10 @@ use crate::manifest::compose::project::{Options, Project};
 use crate::manifest::fields::DEPLOYMENT;
 
 /// Each part sets its own fields of the deployment.
-const PARTS: [fn(&Context<'_>, &Service<'_>, &mut Item); 11] = [
+const PARTS: [fn(&Context<'_>, &Service<'_>, &mut Item); 10] = [
     image::translate,
     command::translate,
     container::translate,
-    environment::translate,
     ports::translate,
     network::translate,
     health::translate,
@@ -39,6 +40,8 @@ pub(crate) fn translate(project: &Project<'_>, options: &Options, merged: &Merge
     let selected = selection::with_dependencies(&cx, &options.services);
     for service in services.iter().filter(|service| selected.contains(service.name)) {
         let mut out = service.item.with(Item::map([("namespace", merged.namespace.as_str().into())]));
+        let unset_names = environment::translate(&cx, service, &mut out);
+        needs.unset.extend(unset_fields(service, unset_names).map(|field| (service.name.to_owned(), field)));
         for part in PARTS {
             part(&cx, service, &mut out);
         }
@@ -60,6 +63,16 @@ pub(crate) fn translate(project: &Project<'_>, options: &Options, merged: &Merge
     manifest.set("configs", files.configs);
     *manifest.entry("deployments") = deployments;
     (manifest, needs)
+}
+
+/// The fields of the deployment that were made with a variable without a value. `names` are those of its environment.
+fn unset_fields(service: &Service<'_>, mut names: BTreeSet<String>) -> impl Iterator<Item = String> {
+    let native = &service["x-ring"];
+    names.retain(|name| native["environment"].find(name).is_none());
+    names.extend(native["environment"].entries().filter(|(_, value)| value.lacks_value()).map(|(name, _)| name.to_owned()));
+    let sources = [("command", "command"), ("entrypoint", "entrypoint"), ("health_checks", "healthcheck")];
+    let fields = sources.into_iter().filter(|(field, key)| native.find(field).unwrap_or(&service[key]).lacks_value());
+    fields.map(|(field, _)| field.to_owned()).chain(names.into_iter().map(|name| format!("environment.{name}")))
 }
 
 /// Sets the mounts, and merges `x-ring` over the deployment.
