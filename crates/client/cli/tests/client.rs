@@ -297,7 +297,7 @@ fn every_violation_of_the_server_is_shown() {
 fn a_bad_manifest_is_not_sent() {
     let stub = Stub::start(|_| applied("created"));
     let home = Home::new();
-    let text = "deployments:\n  t-${BUILD_ID}:\n    nme: t\n    image: x\n    replicas: lots\n    command: [echo, $LATER]\n";
+    let text = "deployments:\n  t-${BUILD_ID}:\n    nme: t\n    image: x\n    replicas: lots\n";
     let file = home.file("bad.yaml", text);
     let ran = finish({
         let mut command = home.command(&stub.address, &["apply", "-f", "bad.yaml"]);

@@ -21,8 +21,9 @@ fn env_files_of_every_editor_are_read() {
     let home = Home::new();
     let utf16: Vec<u8> = "\u{feff}A=1\r\nB=\"zwei ü\"\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (file, reference, value) in [
-        (&b"# port\nB=5434\t# the database\n"[..], "$B", "5434"),
+        (&b"# port\nB=5434 # the database\n"[..], "$B", "5434"),
         (b"\xef\xbb\xbfB=1\r\nA=2\r\n", "<$B>", "<1>"),
+        (b"B=pa$$word\n", "$B", "pa$word"),
         (&utf16, "$B", "zwei ü"),
         (b"app.url=http://x/\nHOST=h.example\nB=http://${HOST}:8080/x\n", "$B", "http://h.example:8080/x"),
     ] {
@@ -45,19 +46,17 @@ fn an_env_file_that_cannot_be_read_is_named_with_its_line() {
 }
 
 #[test]
-fn a_missing_variable_is_an_error_in_ci_and_with_wait() {
+fn a_missing_variable_is_an_error() {
     let home = Home::new();
     let ran = sent(&home, "${DB_URL}", b"", &[]);
-    assert_eq!(ran.code, 0);
-    assert!(ran.err.contains("variable 'DB_URL' is not set, '${DB_URL}' stays as it is written"), "{}", ran.err);
-    assert_eq!(sent(&home, "${DB_URL}", b"", &[("CI", "false")]).code, 0);
-    let ran = sent(&home, "${DB_URL}", b"", &[("CI", "true")]);
-    let said = "deployments.d.environment.V: variable 'DB_URL' is not set: set it in the environment or in --env-file";
+    let said = "deployments.d.environment.V: variable 'DB_URL' is not set: set it in the environment or with -e FILE";
     assert!(ran.code == 1 && ran.err.contains(said), "{}", ran.err);
     let ran = sent(&home, "$${DB_URL}", b"", &[("CI", "true")]);
     assert!(ran.code == 0 && ran.err.contains("${DB_URL}"), "{}", ran.err);
+    let ran = sent(&home, "$B", b"B=pa$word", &[]);
+    assert!(ran.code == 1 && ran.err.contains("the value of B uses a variable that is not set"), "{}", ran.err);
     let file = home.file("manifest.yaml", "deployments: {d: {name: d, namespace: n, image: i, command: [$GONE]}}");
-    let ran = home.run("127.0.0.1:1", &["apply", "--wait", "-f", &file]);
+    let ran = home.run("127.0.0.1:1", &["apply", "-f", &file]);
     assert!(ran.code == 1 && ran.err.contains("deployments.d.command[0]: variable 'GONE' is not set"), "{}", ran.err);
 }
 

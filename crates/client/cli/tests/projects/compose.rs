@@ -34,6 +34,13 @@ fn files_profiles_and_env_files_select_the_variant() {
     station.write("empty.env", "");
     station.write("labels.yaml", "name: shop\nservices: {web: {image: web, labels: {a: '${TAG}'}}}");
     station.fails("apply --strict-env -e empty.env labels.yaml", "TAG");
+    for (ci, code) in [("false", 0), ("true", 1)] {
+        let arguments = ["apply", "--dry-run", "--offline", "-e", "empty.env", "labels.yaml"];
+        let mut command = station.home.command(&station.server.address, &arguments);
+        command.current_dir(station.path(".")).env("CI", ci);
+        let ran = finish(command);
+        assert!(ran.code == code && ran.err.contains("set TAG"), "{}", ran.err);
+    }
     let mut command = station.home.command(&station.server.address, &["apply", "--dry-run", "--offline", "-"]);
     command.stdin(std::fs::File::open(station.path("compose.yaml")).unwrap());
     assert_eq!(finish(command).out, "deployment shop/web valid (not sent)\n");

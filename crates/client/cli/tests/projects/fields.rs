@@ -49,17 +49,14 @@ fn later_sources_of_variables_have_priority() {
 }
 
 #[test]
-fn a_value_that_an_env_file_cuts_at_a_dollar_sign_is_reported() {
+fn a_value_that_an_env_file_cuts_at_a_dollar_sign_is_an_error() {
     let manifest = "env_file: top.env\ndeployments: {a: {image: i, environment: {OWN: x}, env_file: own.env}}";
     let own = "PW=pa$word\nQUOTED='pa$word'\nOWN=pa$word";
     let station = Workstation::with(&[("ring.yaml", manifest), ("top.env", "TOP=a${NOPE}"), ("own.env", own)]);
-    let (applied, messages) = station.apply("ring.yaml");
-    assert_eq!(applied["a"]["environment"], json!({ "PW": "pa", "QUOTED": "pa$word", "OWN": "x" }));
-    let warned = ["TOP", "PW", "QUOTED", "OWN"].map(|name| messages.contains(&format!("without a value in {name}:")));
-    assert!(warned == [true, true, false, false] && !messages.contains("word"), "{messages}");
-    let error =
-        station.fails("apply --strict-env", "deployments.a.env_file: 'own.env' uses a variable without a value in PW").err;
-    assert!(error.ends_with("ring.yaml --strict-env\n"), "{error}");
+    station.fails("apply", "env_file: 'top.env': the value of TOP uses a variable that is not set");
+    station.write("top.env", "TOP=a${NOPE:-}");
+    let error = station.fails("apply", "deployments.a.env_file: 'own.env': the value of PW uses a variable that is not set").err;
+    assert!(error.contains("1 error") && !error.contains("word"), "{error}");
 }
 
 const SECRET_USER: &str = "deployments: {a: {image: i, labels: [x=1], environment: {K: {secretRef: key}}}, b: {image: i}}";

@@ -34,7 +34,7 @@ pub(crate) struct ManifestArgs {
     /// Also use the services of this Compose profile; can be repeated
     #[arg(long = "profile", value_name = "NAME")]
     profiles: Vec<String>,
-    /// Fail if a variable has no value
+    /// Fail if a variable of a Compose project has no value, as in CI
     #[arg(long)]
     pub(crate) strict_env: bool,
     /// Namespace of the objects that name none [default: the name of a Compose project, else the namespace of the context]

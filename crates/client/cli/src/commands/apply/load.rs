@@ -2,9 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use ring_api::manifest::client_fields::{convert_relative_mounts, take_client_fields, take_env_files, take_variables};
+use ring_api::manifest::client_fields::{convert_relative_mounts, replace_variables, take_client_fields};
 use ring_api::manifest::{
-    Defaults, Interpolated, Manifest, ManifestError, Node, Variables, expand, interpolate, set_defaults, take_in_files_as_bytes,
+    Defaults, EnvReader, Interpolated, MAX_MISTAKES, Manifest, ManifestError, Needed, Node, Variables, expand, set_defaults,
+    take_in_files_as_bytes,
 };
 use ring_types::{Name, Rule, Violation};
 
@@ -23,32 +24,11 @@ use crate::env::is_ci;
 use crate::error::CliError;
 use crate::text;
 
-/// How to treat variables without a value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum MissingVariables {
-    /// Keep the reference as text, with a warning.
-    Warning,
-    /// Reject the manifest.
-    Error,
-}
-
-impl MissingVariables {
-    /// Returns `Error` on request and in CI, where a warning would only be seen after the job.
-    pub(crate) fn error_if(enabled: bool) -> Self {
-        if enabled || is_ci() { Self::Error } else { Self::Warning }
-    }
-}
-
 /// Loads the manifests or the Compose project of a command line.
-pub(crate) fn load(
-    context: &Context,
-    args: &ManifestArgs,
-    missing: MissingVariables,
-    needs: Needs,
-) -> Result<LoadedManifest, CliError> {
+pub(crate) fn load(context: &Context, args: &ManifestArgs, needs: Needs) -> Result<LoadedManifest, CliError> {
     let (paths, loaded) = match args.with_services().read()? {
         Inputs::Manifests(files) => {
-            (files.iter().map(|file| file.name.clone()).collect(), from_manifests(context, args, &files, missing, needs)?)
+            (files.iter().map(|file| file.name.clone()).collect(), from_manifests(context, args, &files, needs)?)
         }
         Inputs::Compose(project) => (project.loaded.files.clone(), from_project(project, args, needs)?),
     };
@@ -59,13 +39,12 @@ pub(crate) fn from_manifests(
     context: &Context,
     args: &ManifestArgs,
     files: &[Input],
-    missing: MissingVariables,
     needs: Needs,
 ) -> Result<LoadedManifest, CliError> {
-    let (variables, namespace) = (variables(&args.env_files)?, context.namespace(args.namespace.as_ref()));
+    let (variables, namespace) = (variables(&args.env_files, needs)?, context.namespace(args.namespace.as_ref()));
     let load = |file: &Input| {
-        let source = Source { folder: &file.folder, namespace: &namespace, variables: &variables, missing, needs };
-        let manifest = from_text(&file.text, source, args.strict_env).map_err(|error| CliError::in_file(&file.name, error))?;
+        let source = Source { folder: &file.folder, namespace: &namespace, variables: &variables, needs };
+        let manifest = from_text(&file.text, source).map_err(|error| CliError::in_file(&file.name, error))?;
         Ok(LoadedFile { name: file.name.clone(), manifest })
     };
     let merged = merge::collect(files.iter().map(load).collect()).and_then(merge::merge);
@@ -75,14 +54,25 @@ pub(crate) fn from_manifests(
 fn from_project(project: ComposeProject, args: &ManifestArgs, needs: Needs) -> Result<LoadedManifest, CliError> {
     let compose = &project.loaded;
     let (namespace, variables) = (&compose.namespace, &compose.variables);
-    let source = Source { folder: &project.folder, namespace, variables, missing: MissingVariables::Error, needs };
+    let source = Source { folder: &project.folder, namespace, variables, needs };
     let warnings = compose.warnings.iter().map(ToString::to_string).collect();
-    let unset = compose.warnings.iter().filter(|warning| args.strict_env && warning.has_unset_variable);
-    let mut errors: Vec<_> = compose.errors.iter().chain(unset).map(ToString::to_string).collect();
+    // In CI, a warning would only be seen after the job.
+    let is_strict = args.strict_env || is_ci();
+    let rejected: Vec<_> = compose.warnings.iter().filter(|warning| is_strict && warning.has_unset_variable).collect();
+    let hint = if rejected.is_empty() {
+        "edit the project, or put the changes for ring into a second file: ring apply -f FILE -f CHANGES"
+    } else {
+        "in CI and with --strict-env, each variable needs a value: set it, add -e FILE, or write ${NAME:-} for an empty value"
+    };
+    let mut errors: Vec<_> = compose.errors.iter().chain(rejected).map(ToString::to_string).collect();
     // A service with errors is incomplete, so its violations would mislead.
     if errors.is_empty() {
         errors = match from_tree(compose.manifest.clone(), source, Interpolated { warnings, violations: Vec::new() }) {
-            Ok(loaded) => return Ok(LoadedManifest { project: Some(project), ..loaded }),
+            Ok(loaded) => {
+                let named = |(service, field): &(String, String)| Some((Name::new(service).ok()?, field.clone()));
+                let unset = compose.unset.iter().filter_map(named).collect();
+                return Ok(LoadedManifest { project: Some(project), unset, ..loaded });
+            }
             Err(ManifestError::Invalid(violations)) => violations.iter().map(|one| compose.locate(one).to_string()).collect(),
             Err(ManifestError::Syntax { message } | ManifestError::Foreign { message }) => vec![message],
         };
@@ -90,21 +80,21 @@ fn from_project(project: ComposeProject, args: &ManifestArgs, needs: Needs) -> R
     Err(CliError::Failed {
         message: format!("{}: {}", compose.files.join(", "), counted(errors.len(), "error")),
         details: errors,
-        hint: Some("edit the project, or put the changes for ring into a second file: ring apply -f FILE -f CHANGES".to_owned()),
+        hint: Some(hint.to_owned()),
     })
 }
 
 /// Loads a manifest that a command has created from its options. Paths are relative to the current directory.
 pub(crate) fn from_options(json: &serde_json::Value, namespace: &Name) -> Result<LoadedManifest, ManifestError> {
-    let (variables, missing) = (&Variables::default(), MissingVariables::Error);
-    let source = Source { folder: Path::new("."), namespace, variables, missing, needs: Needs::Everything };
+    let variables = &Variables::default();
+    let source = Source { folder: Path::new("."), namespace, variables, needs: Needs::Everything };
     from_tree(Node::from_json(json.to_string().as_bytes())?, source, Interpolated::default())
 }
 
 /// The hint for a wrong manifest ends with a command that checks it. That command needs the same variables.
 fn with_same_variables(error: CliError, args: &ManifestArgs) -> CliError {
-    let files = args.env_files.iter().map(|path| format!(" -e {}", text::shell_word(&path.to_string_lossy())));
-    let options: String = files.chain(args.strict_env.then(|| " --strict-env".to_owned())).collect();
+    let options: String =
+        args.env_files.iter().map(|path| format!(" -e {}", text::shell_word(&path.to_string_lossy()))).collect();
     let (CliError::Syntax { .. } | CliError::Invalid { .. }, false, Some(step)) = (&error, options.is_empty(), error.next_step())
     else {
         return error;
@@ -113,31 +103,35 @@ fn with_same_variables(error: CliError, args: &ManifestArgs) -> CliError {
 }
 
 /// A later file has priority over an earlier one, and can refer to its values.
-fn variables(env_files: &[PathBuf]) -> Result<Variables, CliError> {
+fn variables(env_files: &[PathBuf], needs: Needs) -> Result<Variables, CliError> {
     let environment = Variables::from_environment();
-    let (mut variables, mut joined) = (environment.clone(), String::new());
+    let mut reader = EnvReader::new(&environment);
     for path in env_files {
-        let (text, earlier_lines) = (input::read_env_file(path)?, joined.lines().count());
-        joined.extend([&text, "\n"]);
-        variables = environment.clone().with_env_file(&joined).map_err(|mut error| {
-            error.line = error.line.saturating_sub(earlier_lines);
-            CliError::Config { path: path.clone(), message: error.to_string() }
-        })?;
+        let text = input::read_env_file(path)?;
+        reader.read(&text).map_err(|error| CliError::Config { path: path.clone(), message: error.to_string() })?;
     }
-    Ok(variables)
+    let variables = reader.into_variables();
+    let details: Vec<_> = variables.incomplete_values().take(MAX_MISTAKES).collect();
+    if details.is_empty() || needs == Needs::Names {
+        return Ok(variables);
+    }
+    let files: Vec<_> = env_files.iter().map(|path| path.display().to_string()).collect();
+    Err(CliError::Failed {
+        message: format!("{}: {}", files.join(", "), counted(details.len(), "error")),
+        details,
+        hint: Some("an env file has the syntax of Compose, which replaces $NAME and $$ outside of single quotes".to_owned()),
+    })
 }
 
 /// The content of a file that a config includes. Only the replacement of variables needs text.
-fn included_content(bytes: Vec<u8>, replace: bool, variables: &Variables, missing: MissingVariables) -> Result<Vec<u8>, String> {
+fn included_content(bytes: Vec<u8>, replace: bool, variables: &Variables) -> Result<Vec<u8>, String> {
     let bytes = check_size(bytes)?;
     if !replace {
         return Ok(bytes);
     }
     let text = text::decode_utf8(bytes).map_err(|error| format!("cannot replace variables in it: {error}"))?;
     let (text, unset) = expand(&text, variables).map_err(|error| error.to_string())?;
-    let fatal = unset.iter().filter(|unset| unset.required || missing == MissingVariables::Error);
-    let fatal: Vec<_> = fatal.map(|unset| unset.message.as_str()).collect();
-    if fatal.is_empty() { Ok(text.into_bytes()) } else { Err(fatal.join("; ")) }
+    if unset.is_empty() { Ok(text.into_bytes()) } else { Err(unset.join("; ")) }
 }
 
 /// The surroundings of a manifest.
@@ -148,28 +142,20 @@ struct Source<'a> {
     /// Namespace of the objects that name none.
     namespace: &'a Name,
     variables: &'a Variables,
-    missing: MissingVariables,
     needs: Needs,
 }
 
-/// `is_strict`: an incomplete value of an env file is an error. As in a Compose project, CI alone does not make it one.
-fn from_text(text: &str, source: Source<'_>, is_strict: bool) -> Result<LoadedManifest, ManifestError> {
-    let (mut tree, mut cut) = (Node::from_yaml(text)?, Vec::new());
+fn from_text(text: &str, source: Source<'_>) -> Result<LoadedManifest, ManifestError> {
+    let mut tree = Node::from_yaml(text)?;
     let read = |path: &str| input::read_text(&source.folder.join(path));
-    let variables = take_variables(&mut tree, source.variables, &read, &mut cut).map_err(ManifestError::Invalid)?;
-    let mut found = interpolate(&mut tree, &variables, source.missing == MissingVariables::Error);
-    let read_if_needed = |path: &str| if source.needs == Needs::Names { Ok(String::new()) } else { read(path) };
-    found.violations.extend(take_env_files(&mut tree, &variables, &read_if_needed, &mut cut));
-    if is_strict {
-        found.violations.append(&mut cut);
-    }
-    found.warnings.extend(cut.iter().map(|one| format!("{}: {}", one.property_path, one.message)));
+    let needed = if source.needs == Needs::Names { Needed::Names } else { Needed::Everything };
+    let (variables, found) = replace_variables(&mut tree, source.variables, &read, needed).map_err(ManifestError::Invalid)?;
     from_tree(tree, Source { variables: &variables, ..source }, found)
 }
 
 /// The variables of the tree must be replaced. `found` has the problems of the earlier steps.
 fn from_tree(mut tree: Node, source: Source<'_>, mut found: Interpolated) -> Result<LoadedManifest, ManifestError> {
-    let Source { folder, namespace, variables, missing, needs } = source;
+    let Source { folder, namespace, variables, needs } = source;
     set_defaults(&mut tree, &Defaults { namespace: namespace.clone() });
     found.violations.extend(convert_relative_mounts(&mut tree, |path| local_files::list(folder, path)));
     if tree.get("secret_values").is_some() {
@@ -182,7 +168,8 @@ fn from_tree(mut tree: Node, source: Source<'_>, mut found: Interpolated) -> Res
     let files = take_in_files_as_bytes(&mut tree, |path, replace| {
         let bytes = input::read_bytes(&folder.join(path));
         let bytes = bytes.map_err(|error| format!("cannot read '{path}': {error}"))?;
-        included_content(bytes, replace, variables, missing).map_err(|error| format!("cannot include '{path}': {error}"))
+        included_content(bytes, replace && needs != Needs::Names, variables)
+            .map_err(|error| format!("cannot include '{path}': {error}"))
     });
     found.violations.extend(files.err().unwrap_or_default());
     match Manifest::from_tree(&tree) {

@@ -18,6 +18,9 @@ pub(crate) struct LoadedManifest {
     pub(crate) warnings: Vec<String>,
     pub(crate) local: LocalSources,
     pub(crate) project: Option<ComposeProject>,
+    /// The deployments of a Compose project with each field that was made with a variable without a value: `command`,
+    /// `entrypoint`, `health_checks` or `environment.NAME`.
+    pub(crate) unset: Vec<(Name, String)>,
     /// The names of the files, without their folders.
     pub(super) files: Vec<String>,
     /// The labels of the deployments that get new instances although they are unchanged.

@@ -129,7 +129,7 @@ impl Resolver<'_> {
 
     fn variable(&self, name: &str) -> Result<String, String> {
         let value = self.variables.get(name).map(str::to_owned);
-        value.ok_or_else(|| format!("variable '{name}' is not set: set it in the environment or in --env-file"))
+        value.ok_or_else(|| format!("variable '{name}' is not set: set it in the environment or with -e FILE"))
     }
 
     fn secret(&self, entry: SecretEntry, earlier: &[LocalSecret]) -> Result<LocalSecret, String> {
