@@ -215,6 +215,13 @@ fn variable_cases() -> Vec<Case> {
             DEPLOYMENT.replace("name: a", "name: '${A:-${A}}'"),
             "variable 'A' is not set: set it",
         ),
+        text("unclosed braces", in_environment(&"${".repeat(100_000)), "has no closing brace"),
+        text("a repeated unset variable", in_environment(&"$NOPE ".repeat(100_000)), "variable 'NOPE' is not set"),
+        text(
+            "many unset variables",
+            with_field(&format!("command: [{}]", "'$NOPE', ".repeat(5000))),
+            "4900 more mistakes and warnings are not listed",
+        ),
         text("an invalid merge key", format!("{DEPLOYMENT}    <<: 1\n"), "line 6"),
         text(
             "many mistakes",
@@ -262,23 +269,15 @@ fn every_malformed_manifest_is_rejected_with_a_reason() {
 fn unusual_valid_manifests_are_accepted() {
     let dir = tempfile::tempdir().unwrap();
     let merged = "a: &a {name: a}\n";
-    for (written, warning) in [
-        (in_environment("${SELF}"), ""),
-        (in_environment("${A:-${A}}"), "variable 'A' is not set, '${A:-${A}}' stays as it is written (line 6)"),
-        (in_environment(&"${".repeat(100_000)), "has no closing brace"),
-        (in_environment(&"$NOPE ".repeat(100_000)), "variable 'NOPE' is not set"),
-        (with_field(&format!("command: [{}]", "'$NOPE', ".repeat(5000))), "4900 more warnings of this kind are not listed"),
-        (many_deployments(1000, |n| format!("{{name: d{n}, namespace: n, image: x}}")), ""),
-        (format!("configs: {{c: &c {{name: c, namespace: n, data: {{k: v}}}}, d: {{<<: *c, name: d}}}}\n{DEPLOYMENT}"), ""),
+    for written in [
+        in_environment("${SELF}"),
+        many_deployments(1000, |n| format!("{{name: d{n}, namespace: n, image: x}}")),
+        format!("configs: {{c: &c {{name: c, namespace: n, data: {{k: v}}}}, d: {{<<: *c, name: d}}}}\n{DEPLOYMENT}"),
     ] {
         let file = dir.path().join("odd.yaml");
         std::fs::write(&file, written).unwrap();
         let out = dry_run(&file);
-        assert!(
-            out.success() && out.stderr.len() < MAX_MESSAGE && out.stderr.contains(warning),
-            "{warning}: {:.2000}",
-            out.stderr
-        );
+        assert!(out.success() && out.stderr.len() < MAX_MESSAGE, "{:.2000}", out.stderr);
     }
     let file = dir.path().join("merged.yaml");
     std::fs::write(&file, format!("{merged}deployments: {{a: {{<<: *a, namespace: n, image: x}}}}\n")).unwrap();

@@ -75,8 +75,8 @@ fn a_manifest_creates_and_updates_its_configs() {
     ring.ok(["apply", "-f", "sub/m.yaml"]).unwrap();
     assert_eq!(inspect(), json!({ "app": "level=debug", "site": "proxy $host $LEVEL\n" }));
     std::fs::write(sub.join("m.yaml"), text("    interpolate: true\n")).unwrap();
-    ring.ok(["apply", "-f", "sub/m.yaml"]).unwrap();
-    assert_eq!(inspect(), json!({ "app": "level=debug", "site": "proxy $host debug\n" }));
+    ring.clone().env("host", "web").ok(["apply", "-f", "sub/m.yaml"]).unwrap();
+    assert_eq!(inspect(), json!({ "app": "level=debug", "site": "proxy web debug\n" }));
     std::fs::write(sub.join("m.yaml"), text("    interpolate: false\n")).unwrap();
     ring.ok(["apply", "-f", "sub/m.yaml"]).unwrap();
     assert_eq!(inspect(), json!({ "app": "level=$LEVEL", "site": "proxy $host $LEVEL\n" }));
