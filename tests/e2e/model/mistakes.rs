@@ -13,10 +13,11 @@ use anyhow::{Context as _, Result, bail, ensure};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
+use ring_testkit::cli::RingCli;
 use ring_testkit::lab::IMAGE;
 use ring_testkit::network::{CONTROL, NetworkLab, PYTHON};
 use ring_testkit::work::IN_TIME;
-use ring_testkit::{Cli, Lab, report, wait};
+use ring_testkit::{Lab, report, wait};
 use serde_json::{Value, json};
 
 use super::number;
@@ -60,7 +61,7 @@ struct Inputs {
 
 struct User<'a> {
     net: &'a NetworkLab,
-    cli: Cli,
+    cli: RingCli,
     name: String,
     folder: PathBuf,
     inputs: Inputs,

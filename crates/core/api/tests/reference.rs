@@ -38,16 +38,13 @@ The command line replaces variables in every text, keys of maps included.
 With a colon, an empty value counts as none. Words can contain variables. Values come from the environment and from `--env-file`. The
 environment has priority.
 
-A variable without a value is an error in `name`, `namespace`, `image` and keys. Elsewhere it is an error with `--wait`, with
-`--strict-env` and in CI (`CI` is set to anything but `false` or `0`). Otherwise the text stays as it is written, with a warning.
-In a `command`, a variable stays as it is written if the deployment sets it in `environment`, or the script itself (`NAME=…`,
-`for NAME in …`, `read NAME`): the shell of the instance replaces it. The same applies to `RING_INDEX` and `RING_COMPLETIONS` in
-parallel jobs, and to `RING_SCHEDULED_TIME` in scheduled jobs.
+A variable without a value is an error. In a command, the workstation never provides a variable of the deployment: one of `environment` or
+`env_file`, one that ring sets, such as `RING_INDEX`, or one that the script sets (`NAME=…`, `for NAME in …`, `read NAME`). In a script,
+it stays for the shell of the instance. Without a shell, a plain value is inserted, and any other is an error.
 
-An env file has the syntax of Compose: `NAME=value` lines, comments after white space, quoted values with several lines, and `${NAME}` in
-values. Lines can end with LF, CR LF or CR. With `--env-file`, a `$` without a brace is a normal character. The field `env_file` also
-replaces `$NAME` and `$$`, as Compose does. There, a variable without a value is empty, with a warning, or an error with `--strict-env`.
-Single quotes keep each `$`.
+Each env file has the syntax of Compose: `NAME=value` lines, comments after a space, quoted values with several lines, and `$NAME`,
+`${NAME}` and `$$` in values. Lines can end with LF, CR LF or CR. A variable without a value is an error there too. Single quotes keep
+each `$`.
 
 Durations are numbers with `ms`, `s`, `m`, `h` or `d`: `500ms`, `1m30s`.";
 

@@ -12,7 +12,7 @@ use ring_api::resource::Resource;
 use ring_types::{DeploymentStatus, Kind, Name, VolumeKind};
 
 use super::apply::files::{Inputs, ManifestArgs};
-use super::apply::load::{self, MissingVariables, Needs};
+use super::apply::load::{self, Needs};
 use super::apply::loaded::{FullName, LoadedManifest};
 use super::apply::project::check_namespace;
 use super::deployment::delete::{delete_left_volumes, kept_data_note};
@@ -88,10 +88,7 @@ pub(crate) async fn run(context: &Context, DeleteArgs { manifests: args, delete_
     let inputs = args.read().map_err(|error| suggest_rm(error, &args))?;
     let is_project = matches!(inputs, Inputs::Compose(_));
     let objects = match inputs {
-        Inputs::Manifests(files) => {
-            let missing = MissingVariables::error_if(args.strict_env);
-            Objects::of_manifest(&load::from_manifests(context, &args, &files, missing, Needs::Names)?)
-        }
+        Inputs::Manifests(files) => Objects::of_manifest(&load::from_manifests(context, &args, &files, Needs::Names)?),
         Inputs::Compose(project) => {
             check_namespace(context, &context.client()?, &project).await?;
             Objects::of_project(&project.loaded)

@@ -5,7 +5,7 @@ use ring_api::client::ApplyOptions;
 use ring_api::model::{AppliedRelease, ReleaseEffect};
 
 use super::apply::files::ManifestArgs;
-use super::apply::load::{self, MissingVariables, Needs};
+use super::apply::load::{self, Needs};
 use super::apply::prepare::{self, Builds};
 use super::apply::project;
 use super::apply::release::{self, ReleaseArgs};
@@ -33,8 +33,7 @@ pub(crate) struct DiffArgs {
 }
 
 pub(crate) async fn run(context: &Context, args: DiffArgs) -> Result<Reply, CliError> {
-    let mut loaded =
-        load::load(context, &args.manifests, MissingVariables::error_if(args.manifests.strict_env), Needs::NoBuilds)?;
+    let mut loaded = load::load(context, &args.manifests, Needs::NoBuilds)?;
     for line in &loaded.warnings {
         print_warning(line);
     }

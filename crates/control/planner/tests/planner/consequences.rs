@@ -42,7 +42,9 @@ fn with_password(value: &str) -> Specification {
 
 fn with_route(host: &str, is_protected: bool) -> Specification {
     let mut route = RouteDefinition { host: host.into(), path: "/".into(), port: 80, ..RouteDefinition::default() };
-    route.rules.allow.extend(is_protected.then(|| "10.0.0.0/8".parse().unwrap()));
+    if is_protected {
+        route.rules.allow.push("10.0.0.0/8".parse().unwrap());
+    }
     Specification { routes: vec![route], ..gated("db", 2, "v1") }
 }
 

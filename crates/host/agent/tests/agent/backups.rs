@@ -25,6 +25,7 @@ fn repository(host: &Host) -> BackupRepository {
 fn back_up(host: &Host, stream: u64, mode: BackupMode, max_pause: Span) {
     let policy = Some(BackupPolicy { max_pause: Some(max_pause), ..BackupPolicy::new("disk".into(), mode) }.to_wire());
     let backup = Backup {
+        origin: String::new(),
         content: String::new(),
         repository: Some(repository(host)),
         policy,

@@ -105,10 +105,9 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
     if args.logs && !args.dry_run && has_result(format) {
         return Err(CliError::Usage("--logs and -o both write to standard output: omit one of them".to_owned()));
     }
-    let missing = load::MissingVariables::error_if(args.manifests.strict_env || args.wait);
     let builds = if args.no_build { Builds::KeepDeployed } else { Builds::Run };
     let needs = if args.no_build || args.release.promotes() { Needs::NoBuilds } else { Needs::Everything };
-    let mut loaded = load::load(context, &args.manifests, missing, needs)?;
+    let mut loaded = load::load(context, &args.manifests, needs)?;
     for line in &loaded.warnings {
         print_warning(line);
     }

@@ -74,7 +74,7 @@ fn set_name(manifest: &mut Manifest, name: &Name) -> Result<(), CliError> {
 }
 
 pub(crate) async fn apply(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions) -> Result<ApplyReply, CliError> {
-    let options = &with_repeats(loaded, options);
+    let options = &with_local_facts(loaded, options);
     let mut reply = client.apply_with(&loaded.manifest.to_json(), &loaded.queue_order(), options).await?;
     omit_other_profiles(loaded, reply.release.as_mut());
     for applied in &mut reply.deployments {
@@ -84,7 +84,7 @@ pub(crate) async fn apply(client: &Client, loaded: &LoadedManifest, options: &Ap
 }
 
 pub(crate) async fn plan(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions) -> Result<PlanReply, CliError> {
-    let options = &with_repeats(loaded, options);
+    let options = &with_local_facts(loaded, options);
     let mut plan = client.plan_with(&loaded.manifest.to_json(), &loaded.queue_order(), options).await?;
     omit_other_profiles(loaded, plan.release.as_mut());
     for planned in &mut plan.deployments {
@@ -103,9 +103,13 @@ fn add_local_warnings(loaded: &LoadedManifest, label: &str, warnings: &mut Warni
     warnings.splice(..0, entry.warnings.clone());
 }
 
-fn with_repeats(loaded: &LoadedManifest, options: &ApplyOptions) -> ApplyOptions {
+fn with_local_facts(loaded: &LoadedManifest, options: &ApplyOptions) -> ApplyOptions {
     let mut options = options.clone();
     options.repeat = loaded.repeats.iter().cloned().collect();
+    for entry in &loaded.manifest.deployments {
+        let own = loaded.unset.iter().filter(|(name, _)| *name == entry.spec.name);
+        options.unset.extend(own.map(|(_, field)| format!("{}:{field}", entry.label)));
+    }
     options
 }
 

@@ -54,7 +54,7 @@ pub(super) async fn run(given: &Context, args: &Add, runs_nodes: bool) -> Result
         joins::run(&setup, &client, rest).await?;
         summary::finish(&setup, &client, &newcomers).await
     };
-    plan.run(&args.plan, steps).await
+    Box::pin(plan.run(&args.plan, steps)).await
 }
 
 /// No host can join a cluster with another data format. But its upgrade needs the destinations of those that it has.

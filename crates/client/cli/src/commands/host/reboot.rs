@@ -93,7 +93,7 @@ pub(super) async fn run(context: &Context, args: &Reboot) -> Result<Reply, CliEr
             reply
         })
     };
-    plan.run(&args.plan, steps).await
+    Box::pin(plan.run(&args.plan, steps)).await
 }
 
 /// Returns the hosts that need their reboot.
