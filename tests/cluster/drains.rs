@@ -172,8 +172,9 @@ fn drain_and_remove_name_the_data_and_the_other_role_of_a_host() {
     };
     let (volume, empty_start) = ("volume test/data of db", "ring start db -n test --empty");
 
+    assert!(cluster.cli().ok(["status"]).unwrap().contains("has no backup target"));
     run(&["drain", "--detach"], 0, &["cannot move", volume, "stop at the deadline", "wait for this node", empty_start]);
-    run(&["remove"], 5, &["was not removed", volume, "--abandon-data", "ring cluster remove"]);
+    run(&["remove"], 5, &["nothing was changed", volume, "--abandon-data", "ring cluster remove"]);
     assert_eq!(running_nodes(&cluster, &id), [name.as_str()]);
     run(&["drain", "--now"], 0, &["They stop now", &format!("{volume} stays on node")]);
     run(&["remove", "--abandon-data"], 0, &[volume, empty_start, "is still control node", "ring cluster remove"]);

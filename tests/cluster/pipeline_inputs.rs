@@ -26,7 +26,7 @@ fn write_release(dir: &Path, file: &str, mut manifest: Value) {
 }
 
 #[test]
-fn a_missing_file_is_a_question_on_a_terminal_and_a_warning_in_a_script() {
+fn a_missing_file_is_a_question_on_a_terminal_and_needs_a_flag_in_a_script() {
     let (cluster, dir, cli) = start();
     write_release(dir.path(), "web.json", manifest([sleeper("web", "true")]));
     write_release(dir.path(), "api.json", manifest([sleeper("api", "true")]));
@@ -35,14 +35,18 @@ fn a_missing_file_is_a_question_on_a_terminal_and_a_warning_in_a_script() {
     cli.line("apply -f web.json -f api.json --wait").unwrap().ok().unwrap();
     for line in ["apply -f web.json --prune", "release rollback test/shop"] {
         let mut terminal = Terminal::spawn(&cli.command(line.split(' ')), (40, 200)).unwrap();
-        terminal.wait_output("continue?", IN_TIME).unwrap();
+        terminal.wait_output("accept this loss?", IN_TIME).unwrap();
         terminal.type_in("n\n").unwrap();
-        assert_eq!(terminal.wait_exit(IN_TIME).unwrap().code(), Some(1));
-        assert!(terminal.output().contains("lacks api.json"), "{}", terminal.output());
+        assert_eq!(terminal.wait_exit(IN_TIME).unwrap().code(), Some(5));
+        assert!(terminal.output().contains("what api.json of release 2"), "{}", terminal.output());
     }
     assert_eq!(cluster.get_any("/releases?namespace=test&name=shop").unwrap()[0]["number"], 2);
     let script = cli.line("apply -f web.json --wait").unwrap();
-    assert!(script.success() && script.stderr.contains("warning: this apply lacks api.json"), "{script:?}");
+    assert!(script.code == Some(5) && script.stderr.contains("--accept file-omitted:test/shop"), "{script:?}");
+    let mut terminal = Terminal::spawn(&cli.command(["apply", "-f", "web.json", "--wait"]), (40, 200)).unwrap();
+    terminal.wait_output("accept this loss?", IN_TIME).unwrap();
+    terminal.type_in("y\n").unwrap();
+    assert_eq!(terminal.wait_exit(IN_TIME).unwrap().code(), Some(0), "{}", terminal.output());
 }
 
 #[test]

@@ -40,9 +40,18 @@ fn assert_refused(cluster: &Cluster, s3: &S3Server, ring: &RingCli, line: &str, 
     wait::until(IN_TIME, "the deletion of the incomplete volume", || cluster.agent(0).stored_volumes() == stored).unwrap();
 }
 
+/// Waits for the first snapshot of a new target, and turns the others off. They would change the target at any time.
+pub(crate) fn end_snapshots(cluster: &Cluster, target: &str) {
+    let has_ended =
+        || Ok((!cluster.get_any("/cluster/backup-targets")?[0]["snapshots"]["last_attempt_at"].is_null()).then_some(()));
+    wait::eventually(IN_TIME, "the first snapshot", has_ended).unwrap();
+    cluster.ring(&format!("backup cluster --target {target} --off")).unwrap();
+}
+
 fn cluster_with_notes(s3: &S3Server, content: &[u8]) -> Cluster {
     let cluster = Cluster::loopback(1, 1).unwrap();
     s3.create_target(cluster.cli()).unwrap();
+    end_snapshots(&cluster, "offsite");
     cluster.import_file("notes", "a1", content).unwrap();
     cluster
 }
@@ -115,6 +124,7 @@ fn a_schedule_keeps_the_last_backups_and_reports_a_failure_everywhere() {
     let (target, unmounted, receiver) = (dir.path().join("target"), dir.path().join("unmounted"), WebhookReceiver::accepting());
     fs::create_dir(&target).unwrap();
     cluster.ring(&format!("backup target create disk --path {}", target.display())).unwrap();
+    end_snapshots(&cluster, "disk");
     cluster.ring(&format!("webhook create {} -e backup.*", receiver.url())).unwrap();
     cluster.import_file("notes", "a1", b"content").unwrap();
     cluster.ring("backup create test/notes --target disk --mode live").unwrap();
@@ -132,12 +142,13 @@ fn a_schedule_keeps_the_last_backups_and_reports_a_failure_everywhere() {
 
     fs::rename(&unmounted, &target).unwrap();
     wait_problems(&cluster, 0);
-    wait::eventually(IN_TIME, "the deletion of the first backup", || {
+    let scheduled = wait::eventually(IN_TIME, "a scheduled backup", || Ok(cluster.backups("notes")?.get(1).cloned())).unwrap();
+    wait::eventually(IN_TIME, "the deletion of the first scheduled backup", || {
         let backups = cluster.backups("notes")?;
-        Ok((backups.len() == 2 && !backups.contains(&first)).then_some(()))
+        Ok((backups.len() == 3 && backups[0] == first && !backups.contains(&scheduled)).then_some(()))
     })
     .unwrap();
-    worker["volumes"][0]["backup"] = json!({ "target": "disk", "mode": "live" });
+    worker["volumes"][0]["backup"] = json!({ "target": "disk", "mode": "live", "schedule": "0 0 29 2 *" });
     cluster.apply_one(worker).unwrap();
     cluster.wait_transfer(&["succeeded"]).unwrap();
     restic(cluster.cli(), "notes", "check --read-data").unwrap();

@@ -1,5 +1,5 @@
 //! Takes three PostgreSQL servers through the operations of their life, while clients write to them. Each server has another kind
-//! of storage. It keeps each acknowledged transaction, or ring warns before the step that discards its data.
+//! of storage. It keeps each acknowledged transaction, unless its files are deleted.
 
 use std::fs;
 use std::path::PathBuf;
@@ -13,18 +13,9 @@ use serde_json::{Value, json};
 const HOSTS: [&str; 3] = ["a1", "a2", "a3"];
 /// All databases start on this host. The planner prefers the others, because they are emptier.
 const HOME: &str = "a1";
-const WARNING: &str = "discards";
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Storage {
-    NamedVolume,
-    HostFolder,
-    ImageVolume,
-}
 
 struct Database {
     name: &'static str,
-    storage: Storage,
     worker: Value,
     client: Client,
 }
@@ -37,7 +28,7 @@ struct Databases<'a> {
 }
 
 #[test]
-fn databases_keep_each_acknowledged_transaction_or_ring_warns_first() {
+fn databases_keep_each_acknowledged_transaction() {
     if !postgres::is_installed() {
         return;
     }
@@ -72,11 +63,11 @@ impl<'a> Databases<'a> {
         let mut in_folder = postgres::worker("folder");
         in_folder["volumes"] = json!([{ "type": "bind", "source": folder, "destination": postgres::DATA }]);
         let all = [
-            ("named", Storage::NamedVolume, postgres::worker_with_volume("named", "data")),
-            ("folder", Storage::HostFolder, in_folder),
-            ("image", Storage::ImageVolume, postgres::worker("image")),
+            ("named", postgres::worker_with_volume("named", "data")),
+            ("folder", in_folder),
+            ("image", postgres::worker("image")),
         ];
-        let all = all.map(|(name, storage, worker)| Database { name, storage, worker, client: Client::start(lab, name) });
+        let all = all.map(|(name, worker)| Database { name, worker, client: Client::start(lab, name) });
         let databases = Self { lab, cluster, all, folder };
         // This worker has no data. It shows that a rebalance and a drain move other instances.
         let mut stateless = worker("stateless", Runtime::Docker, "trap exit TERM; sleep 100000 & wait");
@@ -121,23 +112,19 @@ impl<'a> Databases<'a> {
     fn update(&self) -> Result<()> {
         self.replace(|database, _| {
             let file = self.write_manifest(database, json!({ "environment": { "VERSION": "2" } }))?;
-            database.check_warning(&self.ring(&["diff", &file])?)?;
-            database.check_warning(&self.ring(&["apply", &file, "--detach"])?)
-        })?;
-        self.accept_announced_loss()
+            self.ring(&["apply", &file, "--detach"]).map(drop)
+        })
     }
 
     fn roll_back(&self) -> Result<()> {
-        self.replace(|database, _| database.check_warning(&self.ring(&["deployment", "rollback", database.name])?))?;
-        self.accept_announced_loss()
+        self.replace(|database, _| self.ring(&["deployment", "rollback", database.name]).map(drop))
     }
 
-    /// The old version returns or keeps running, so even the volume of the image keeps its data.
     fn fail_update(&self) -> Result<()> {
         for database in &self.all {
             let file =
                 self.write_manifest(database, json!({ "command": ["false"], "restart": { "max": 1, "backoff": "100ms" } }))?;
-            database.check_warning(&self.ring(&["apply", &file, "--detach"])?)?;
+            self.ring(&["apply", &file, "--detach"])?;
         }
         self.all.iter().try_for_each(|database| self.wait_deployment(database.name, |one| one["rollout"] == "failed"))
     }
@@ -174,17 +161,9 @@ impl<'a> Databases<'a> {
             self.wait_deployment(database.name, |one| one["ready_replicas"] == 1)?;
             let server = database.client.server()?;
             let (name, host) = (database.name, server.host.name());
-            ensure!(host == HOME || database.storage == Storage::ImageVolume, "{name} has moved to {host}");
+            ensure!(host == HOME, "{name} has moved to {host}");
         }
         Ok(())
-    }
-
-    fn accept_announced_loss(&self) -> Result<()> {
-        let mut announced = self.all.iter().filter(|database| database.storage == Storage::ImageVolume);
-        announced.try_for_each(|database| {
-            ensure!(database.client.accept_loss()? > 0, "ring warned, but {} has kept its data", database.name);
-            Ok(())
-        })
     }
 
     /// Runs `action` for all databases, and waits until a new container has replaced each server.
@@ -226,15 +205,6 @@ impl<'a> Databases<'a> {
     fn ring(&self, arguments: &[&str]) -> Result<Outcome> {
         let outcome = self.cluster.cli().run(arguments)?;
         outcome.clone().ok().map(|_| outcome)
-    }
-}
-
-impl Database {
-    /// Checks that a command for another version warns exactly if this version does not get the data.
-    fn check_warning(&self, outcome: &Outcome) -> Result<()> {
-        let warned = outcome.stderr.contains(WARNING) || outcome.stdout.contains(WARNING);
-        ensure!(warned == (self.storage == Storage::ImageVolume), "wrong warnings for {:?}: {outcome:#?}", self.storage);
-        Ok(())
     }
 }
 

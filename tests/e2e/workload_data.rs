@@ -38,7 +38,7 @@ fn wait_removed(cluster: &Cluster, id: &str) {
 
 pub(super) fn containers_have_their_files_and_volumes(lab: &Lab, cluster: &Cluster) {
     // The first two steps count the volumes of a host.
-    an_anonymous_volume_is_removed_with_its_instance(lab, cluster);
+    an_anonymous_volume_stays_until_a_user_deletes_its_data(lab, cluster);
     a_new_volume_of_the_same_name_begins_empty(lab, cluster);
     a_database_has_its_settings_its_secrets_and_its_data_wherever_it_is_replaced(lab, cluster);
 }
@@ -121,15 +121,19 @@ fn a_new_volume_of_the_same_name_begins_empty(lab: &Lab, cluster: &Cluster) {
     assert!(lab.docker("a1").ok(["network", "ls", "--quiet", "--filter", "label=ring_network"]).unwrap().is_empty());
 }
 
-fn an_anonymous_volume_is_removed_with_its_instance(lab: &Lab, cluster: &Cluster) {
+fn an_anonymous_volume_stays_until_a_user_deletes_its_data(lab: &Lab, cluster: &Cluster) {
     let mut scratch = worker("scratch", Runtime::Docker, "echo x > /scratch/x; exec sleep 1000");
     scratch["volumes"] = json!([{ "type": "volume", "destination": "/scratch" }]);
     scratch["stop_grace"] = "1s".into();
     cluster.apply(&manifest([scratch])).unwrap();
-    let (_, node) = wait_running(cluster, "scratch");
+    let (id, node) = wait_running(cluster, "scratch");
     let volumes = || lab.docker(&node).ok(["volume", "ls", "--quiet"]);
     assert_eq!(volumes().unwrap().lines().count(), 1);
-    cluster.cli().ok(["deployment", "delete", "test/scratch"]).unwrap();
+    let deleted = cluster.cli().run(["deployment", "delete", "test/scratch"]).unwrap();
+    assert!(deleted.stderr.contains("ring rm test/scratch --delete-data"), "{deleted:?}");
+    wait_removed(cluster, &id);
+    assert_eq!(volumes().unwrap().lines().count(), 1);
+    cluster.cli().ok(["rm", "test/scratch", "--delete-data"]).unwrap();
     wait::eventually(IN_TIME, "the removal of the volume", || Ok(volumes()?.is_empty().then_some(()))).unwrap();
     assert_eq!(cluster.get_any("/volumes").unwrap(), json!([]));
 }

@@ -19,6 +19,8 @@ fn may_change(kind: &str, object: &Value, path: &str) -> bool {
         // The fixture has further writes after its lists.
         ("namespace", "deployments" | "secrets") => true,
         ("token", "last_used_at") => true,
+        // The migration schedules the snapshots of a cluster that has none.
+        ("backup target", "snapshots" | "snapshot_pending") => object["snapshots"].is_null(),
         ("volume", "size_bytes" | "updated_at") => true,
         ("deployment", "updated_at") => true,
         // A fixture has no processes, so its workers start again.

@@ -169,63 +169,28 @@ fn a_change_of_the_data_under_a_version_is_named() {
     shop.ok("volume restore test/db --to copy");
     let mut on_copy = database;
     on_copy["volumes"][0]["source"] = json!("copy");
-    assert!(apply(&[on_copy]).contains("the scheduled backups of volume db"));
-    let rollback = shop.ok("deployment rollback test/db --wait").split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(rollback.contains("removes the mount of copy"), "{rollback}");
+    let apply_on_copy = shop.apply_line(on_copy).replace("--detach", "--wait");
+    for (line, hidden) in [(&*apply_on_copy, "db"), ("deployment rollback test/db --wait", "copy")] {
+        let refused = shop.run(line);
+        assert!(
+            refused.code == Some(5) && refused.stderr.contains(&format!("the data in volume '{hidden}' would vanish")),
+            "{refused:?}"
+        );
+        assert!(shop.ok(&format!("{line} --accept data-hidden:test/db")).contains("accepted data-hidden:test/db"));
+    }
 }
 
 #[test]
-fn an_undo_never_stops_a_worker_that_cannot_run_beside_the_former_data() {
-    let Some(shop) = shop() else { return };
-    let (first, second) = (shop.holder().name(), shop.other_node().name());
-    let pin = |nodes: &[&str]| {
-        let mut reader = with_volume(worker("reader", Runtime::Process, "exec sleep 1000"), "pinned", &shop.path("pinned"));
-        reader["placement"] = json!({ "nodes": nodes });
-        shop.apply(reader).ok().unwrap();
-        shop.ok("deployment wait test/reader");
-    };
-    pin(&[first]);
-    shop.ok("backup create test/pinned --target disk --mode live");
-    pin(&[first, second]);
-    shop.ok(&format!("volume restore test/pinned --node {second}"));
-    pin(&[second]);
-    let error = shop.run("volume restore test/pinned --undo").error().unwrap();
-    assert!(error.contains(&format!("cannot run on node '{first}'")), "{error}");
-}
-
-#[test]
-fn a_restore_over_data_that_is_stored_by_name_can_be_undone() {
-    let Some(shop) = shop() else { return };
-    let database = shop.database(json!({ "mode": "live" }));
-    let create_by_name = || {
-        let node = shop.holder().name();
-        shop.ok("rm test/db");
-        shop.ok("volume delete test/db --delete-data");
-        shop.ok(&format!("volume create db -n test --node {node}"));
-        shop.apply(database.clone()).ok().unwrap();
-        assert_eq!(shop.cluster.cli().json(["volume", "inspect", "test/db", "-o", "json"]).unwrap()["stored_by_id"], false);
-    };
-    create_by_name();
-    shop.wait_rows("");
-    shop.write("1");
-    shop.back_up("");
-    shop.write("2");
-    let restored = shop.ok("volume restore test/db");
-    shop.wait_rows("1");
-    for rows in ["1 2", "1"] {
-        shop.ok("volume restore test/db --undo");
-        shop.wait_rows(rows);
-    }
-    let kept =
-        restored.split([' ', ';']).find_map(|word| word.strip_prefix("test/").filter(|name| name.contains(".before-"))).unwrap();
-    assert!(shop.ok(&format!("volume export test/{kept} -")).contains("1 2 "));
-    let reader = with_volume(worker("reader", Runtime::Process, "sleep 1000"), kept, &shop.path("reader"));
-    for refused in [shop.apply(reader), shop.run(&format!("volume move test/{kept}"))] {
-        assert!(refused.error().unwrap().contains("stored under its former name"));
-    }
-
-    // The location has one owner, so no deletion of the former data can reach the running database.
-    create_by_name();
-    shop.wait_rows("1 2");
-    assert!(!shop.ok("volume list -n test").contains(kept));
+fn a_restored_cluster_does_not_start_a_volume_empty_that_its_snapshot_lacks() {
+    let Some(shop) = Shop::start(1, json!({ "mode": "live" })) else { return };
+    shop.save_snapshot();
+    let late = worker("late", Runtime::Process, "exec sleep 100000");
+    let apply = shop.apply_line(with_volume(late, "orders", &shop.path("orders"))).replace("--detach", "--wait");
+    shop.ok(&apply);
+    shop.ok("backup create test/orders");
+    shop.restore_snapshot();
+    let refused = shop.run(&apply);
+    assert!(refused.code == Some(5) && refused.stderr.contains("--accept starts-empty:test/orders"), "{refused:?}");
+    shop.ok(&hinted(&refused.stderr, "volume restore").unwrap());
+    shop.ok(&apply);
 }

@@ -12,20 +12,25 @@ use super::shop::{Shop, hinted};
 
 #[test]
 fn the_backups_of_empty_data_leave_those_of_the_lost_data() {
-    let Some(shop) = Shop::start(2, json!({ "mode": "pause", "keep": { "daily": 7 } })) else { return };
+    let policy = json!({ "mode": "pause", "keep": { "last": 1 } });
+    let Some(shop) = Shop::start(2, policy.clone()) else { return };
+    let scheduled = || shop.back_up_on_schedule(shop.cluster.cli(), policy.clone()).0;
     shop.write("1");
-    shop.back_up("");
-    let live = [shop.back_up("--mode live"), shop.back_up("--mode live")];
+    let (first, manual) = (scheduled(), shop.back_up(""));
+    assert_eq!(shop.backups(), [first, manual.clone()], "a manual backup deletes no other");
     shop.write("2");
-    let good = shop.back_up("");
-    assert_eq!(shop.backups(), [live[1].clone(), good.clone()], "each mode counts separately");
+    let good = scheduled();
+    assert_eq!(shop.backups(), [manual.clone(), good.clone()], "a manual backup does not expire");
+    let live = shop.back_up("--mode live");
+    assert!(shop.ok("volume restore test/db --to copy").contains(&format!("from backup {good:.8}")), "a live copy comes last");
+    shop.ok(&format!("backup delete test/db {live}"));
 
     shop.lose_host();
     shop.wait_output("deployment inspect test/db", "--empty");
     shop.ok("start test/db --empty");
     shop.wait_rows("");
-    let empty = [shop.back_up(""), shop.back_up("")];
-    assert_eq!(shop.backups(), [live[1].clone(), good.clone(), empty[1].clone()]);
+    let empty = [scheduled(), scheduled()];
+    assert_eq!(shop.backups(), [manual.clone(), good.clone(), empty[1].clone()]);
     assert_eq!(shop.ok("backup list test/db").matches("earlier").count(), 2);
     let doubt = shop.run("volume restore test/db").error().unwrap();
     assert!(doubt.contains(&good[..8]), "{doubt}");
@@ -43,7 +48,7 @@ fn the_backups_of_empty_data_leave_those_of_the_lost_data() {
     assert!(shop.ok("volume restore test/db").contains(&good[..8]), "the newest backup has the discarded data");
     shop.wait_rows("1 2");
 
-    shop.ok(&format!("backup delete test/db {}", live[1]));
+    shop.ok(&format!("backup delete test/db {manual}"));
     assert!(shop.run(&format!("backup delete test/db {good}")).error().unwrap().contains("the last one of its data"));
     shop.ok(&format!("backup delete test/db {good} --force"));
     let newest = shop.back_up("");
@@ -61,22 +66,18 @@ fn neither_a_rollback_nor_a_deploy_token_shortens_the_retention() {
     second["environment"] = json!({ "VERSION": "2" });
     shop.ok(&shop.apply_line(second).replace("--detach", "--wait"));
     shop.wait_rows("");
-    (0..2).for_each(|_| drop(shop.back_up("")));
     shop.ok("deployment rollback test/db --wait");
     shop.wait_rows("");
-    shop.back_up("");
-    assert_eq!(shop.backups().len(), 3);
     assert!(shop.ok("deployment inspect test/db -o json").contains("\"last\": 30"));
+    shop.back_up_on_schedule(shop.cluster.cli(), policy(30));
 
     let token = shop.cluster.ring("token create ci --scope deployments:write --scope deployments:read -n test").unwrap();
     let pipeline = shop.cluster.cli().clone().env("RING_TOKEN", token.trim());
-    let applied = pipeline.line(&shop.apply_line(shop.database(policy(1)))).unwrap();
-    assert!(applied.code == Some(0) && applied.stderr.contains("keeps its backups as before until"), "{applied:?}");
-    shop.back_up("");
-    assert_eq!(shop.backups().len(), 4);
+    let (_, applied) = shop.back_up_on_schedule(&pipeline, policy(1));
+    assert!(applied.stderr.contains("keeps its backups as before until"), "{applied:?}");
+    assert_eq!(shop.backups().len(), 2);
     assert!(shop.ok("status").contains("a shorter retention deletes backups from"));
-    shop.apply(shop.database(policy(1))).ok().unwrap();
-    shop.back_up("");
+    shop.back_up_on_schedule(shop.cluster.cli(), policy(1));
     assert!(shop.backups().len() == 1 && !shop.ok("status").contains("retention"));
 }
 
@@ -141,7 +142,8 @@ fn a_script_that_hides_the_failure_of_its_dump_displaces_no_backup() {
     let confirmed = back_up("seq 10 && echo dump complete >&2");
     assert!(confirmed.code == Some(0) && !confirmed.stderr.contains("cannot tell"), "{confirmed:?}");
     assert!(!shop.ok("status").contains("unverified"));
-    assert!(!shop.backups().contains(&good[0]), "a command can vouch for a small dump");
+    let listed = shop.cluster.cli().json(["backup", "list", "test/db", "-o", "json"]).unwrap();
+    assert_eq!(listed.as_array().unwrap().last().unwrap()["preferred"], true, "a command can vouch for a small dump");
 }
 
 #[test]
@@ -169,7 +171,7 @@ fn each_command_that_starts_a_new_volume_names_its_backups() {
     let plain = worker("member", Runtime::Process, "exec sleep 100000");
     let mut member = with_volume(plain.clone(), "part", &shop.path("part"));
     member["volumes"][0]["per_replica"] = json!(true);
-    let release = |one| shop.ok(&shop.apply_line(one).replace("--detach", "--wait --release members"));
+    let release = |one| shop.ok(&shop.apply_line(one).replace("--detach", "--wait --release members --accept data-hidden"));
     let assert_warns = |line: &str| {
         shop.ok("volume delete test/part-0 --force");
         let output = shop.ok(line).split_whitespace().collect::<Vec<_>>().join(" ");
@@ -224,7 +226,8 @@ fn no_backup_succeeds_in_an_empty_mount_point() {
 fn a_new_host_needs_the_mount_that_another_host_had() {
     let Some(shop) = Shop::start(1, json!({ "mode": "live" })) else { return };
     let (disk, target) = (tempfile::tempdir_in("/dev/shm").unwrap(), shop.path("target"));
-    let mount = || fs::remove_dir(&target).and_then(|()| std::os::unix::fs::symlink(disk.path(), &target)).unwrap();
+    assert!(Command::new("cp").arg("-aT").args([&target, disk.path()]).status().unwrap().success());
+    let mount = || fs::remove_dir_all(&target).and_then(|()| std::os::unix::fs::symlink(disk.path(), &target)).unwrap();
     mount();
     shop.back_up("");
     fs::remove_file(&target).unwrap();

@@ -4,14 +4,16 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, ensure};
 use ring_guard::Need;
 use ring_testkit::cluster::Options;
 use ring_testkit::work::{IN_TIME, Runtime, manifest, worker};
-use ring_testkit::{Cluster, Outcome, RingNode, wait};
+use ring_testkit::{Cluster, Outcome, RingCli, RingNode, wait};
 use serde_json::{Value, json};
+
+use crate::cluster::volume_backups::end_snapshots;
 use tempfile::TempDir;
 
 pub(crate) struct Shop {
@@ -32,6 +34,7 @@ impl Shop {
         fs::write(shop.path("database.py"), include_str!("database.py")).unwrap();
         fs::create_dir(shop.path("target")).unwrap();
         shop.ok(&format!("backup target create disk --path {}", shop.path("target").display()));
+        end_snapshots(&shop.cluster, "disk");
         shop.apply(shop.database(policy)).ok().unwrap();
         shop.wait_rows("");
         Some(shop)
@@ -112,6 +115,18 @@ impl Shop {
     pub(crate) fn back_up(&self, options: &str) -> String {
         self.ok(format!("backup create test/db {options}").trim());
         self.backups().pop().unwrap()
+    }
+
+    /// Applies the policy with a schedule for the next second, and waits for that backup. Also returns the output of the apply.
+    pub(crate) fn back_up_on_schedule(&self, cli: &RingCli, mut policy: Value) -> (String, Outcome) {
+        let (before, at) = (self.backups(), SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() + 1);
+        policy["schedule"] = json!(format!("{} {} {} * * *", at % 60, at / 60 % 60, at / 3600 % 24));
+        let applied = cli.line(&self.apply_line(self.database(policy))).unwrap();
+        assert_eq!(applied.code, Some(0), "{applied:?}");
+        let newest = || Ok(self.cluster.backups("db")?.pop().filter(|id| !before.contains(id)));
+        let id = wait::eventually(IN_TIME, "a scheduled backup", newest).unwrap();
+        self.cluster.wait_transfer(&["succeeded"]).unwrap();
+        (id, applied)
     }
 
     pub(crate) fn backups(&self) -> Vec<String> {

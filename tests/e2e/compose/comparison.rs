@@ -213,11 +213,12 @@ fn a_rename_loses_no_data(checkout: &Checkout<'_>) {
         checkout.shell(&format!("ring {command} rename.yaml"))
     };
     ring("db", "/named", "apply --wait").ok().unwrap();
-    assert!(ring("db", "/data", "diff").stderr.contains("does not get the data of the anonymous volume"));
+    assert!(ring("db", "/data", "diff").stdout.contains("the data in the anonymous volume /data would vanish"));
     assert!(ring("cache", "/named", "apply").error().unwrap().contains("would share the data"));
     checkout.shell("ring exec rename/db touch /named/kept && ring stop rename/db").ok().unwrap();
-    assert!(ring("cache", "/named", "apply --prune").error().unwrap().contains("anonymous volume /data"));
-    ring("cache", "/named", "apply --wait").ok().unwrap();
+    let refused = ring("cache", "/named", "apply --prune");
+    assert!(refused.code == Some(5) && refused.stderr.contains("anonymous volume /data"), "{refused:?}");
+    ring("cache", "/named", "apply --wait --accept data-hidden:rename/cache").ok().unwrap();
     assert_eq!(checkout.shell("ring exec rename/cache ls /named").ok().unwrap(), "kept");
 }
 

@@ -120,11 +120,6 @@ impl<'a> User<'a> {
             Some(1 | 5) => {}
             _ => bail!("{outcome:?}"),
         }
-        report::line(&format!(
-            "{}: {}",
-            self.name,
-            outcome.stderr.lines().filter(|line| !line.starts_with("warning")).collect::<Vec<_>>().join(" | ")
-        ));
         self.write_files(&self.inputs)?;
         Ok(outcome.code == Some(0))
     }
@@ -200,7 +195,7 @@ fn run(net: &NetworkLab, seed: u64, length: usize) -> Result<()> {
     let (mut user, rng) = (User::new(net, seed)?, &mut StdRng::seed_from_u64(seed));
     user.deploy()?;
     user.check()?;
-    // A release protects its files and its mounts from its success on.
+    // ring lets a user correct the mounts of a first version that has never worked.
     user.ok(&format!("release wait {0}/{0}", user.name))?;
     let further = std::iter::repeat_with(|| *STEPS.choose(rng).unwrap());
     let steps: Vec<_> = [STEPS[seed as usize % STEPS.len()]].into_iter().chain(further).take(length).collect();

@@ -41,6 +41,7 @@ pub(crate) fn of_deployments(before: &State, after: &State) -> Vec<Consequence> 
         found.extend(step.lasting(|old| protection::of_settings(&step, old)));
         found.extend(availability::of_update(&step, &versions));
     }
+    found.extend(versions.iter().flat_map(|new| data::of_left_volumes(before, new)));
     found.extend(versions.iter().flat_map(|new| writers::second_writers(before, after, new)));
     found
 }

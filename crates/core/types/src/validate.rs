@@ -324,7 +324,7 @@ mod tests {
 
     #[test]
     fn job_settings_are_bounded() {
-        let mut job = Specification { kind: Kind::Job, timeout: Some(Span::ZERO), retries: 101, ..spec() };
+        let mut job = Specification { kind: Kind::Job, timeout: Some(Span::ZERO), retries: 101, keep_anonymous: false, ..spec() };
         assert_eq!(codes(&job), ["deployment.timeout.zero", "deployment.retries.too_many"]);
         (job.timeout, job.retries) = (Some(Span(1)), 100);
         assert_eq!(check(&job), []);

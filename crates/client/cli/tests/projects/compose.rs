@@ -173,17 +173,6 @@ fn the_mistakes_of_a_replaced_mount_do_not_count() {
 }
 
 #[test]
-fn a_backup_that_omits_a_nested_folder_has_a_warning() {
-    let backup = "{backup: {target: nas, mode: live}}";
-    for (mounts, is_omitted) in [(format!("/d: {backup}"), true), (format!("/d: {backup}, /sub: {backup}"), false)] {
-        let text =
-            format!("services: {{a: {{image: i, volumes: ['./d:/d', './d/sub:/sub'], x-ring: {{mounts: {{{mounts}}}}}}}}}");
-        let messages = Workstation::with(&[("shop/compose.yaml", &text)]).apply("shop").1;
-        assert_eq!(messages.contains("backups of shop/local-d omit volume shop/local-d-sub"), is_omitted, "{messages}");
-    }
-}
-
-#[test]
 fn a_renamed_service_does_not_share_the_data_or_port_of_its_former_name() {
     for (fields, shared) in [("volumes: ['./d:/d']", "the data of 'local-d'"), ("ports: ['80:80']", "port 80")] {
         let text = format!("name: shop\nservices: {{db: {{image: i, {fields}}}}}");

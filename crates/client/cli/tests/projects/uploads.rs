@@ -112,8 +112,6 @@ fn changed_paths_do_not_hide_data() {
         (outer, &["local-data"][..], both, "ring volume create local-data-pg"),
         (inner, &["local-data-pg"], outer, "ring volume create local-data "),
         (both, &["local-data", "local-data-pg"], outer, "ring rm shop/a"),
-        (outer, &["local-data"], "'./renamed:/data'", "ring volume export shop/local-data"),
-        (outer, &["local-data"], "'./data:/data:ro'", "ring volume export shop/local-data"),
     ] {
         let station = Workstation::with(&[]);
         mount(&station, before);

@@ -59,6 +59,12 @@ fn the_first_target_protects_the_cluster_and_each_volume_without_an_own_choice()
     assert_eq!([is_due(&world, "data"), is_due(&world, "cache")], [true, false]);
     let target = world.state.default_backup_target().unwrap();
     assert!(target.snapshot_plan.is_some() && target.snapshot_requested.is_some());
+
+    let (before, mut spec) = (world.state.clone(), Specification::clone(&world.deployment(world.db()).spec));
+    spec.volumes[0].backup = Some(Box::new(BackupPolicy { schedule: None, ..policy() }));
+    world.deploy(spec).unwrap();
+    let names: Vec<_> = ring_state::consequences(&before, &world.state).iter().map(|one| one.name().to_string()).collect();
+    assert_eq!(names, ["backup-removed:ns/db"]);
 }
 
 /// Whether a backup is due and late after some seconds, and the problem.
@@ -240,6 +246,6 @@ fn a_volume_of_the_image_inside_the_mount_is_a_problem() {
         (spec.volumes[0].destination, spec.volumes[0].backup) = (destination.into(), Some(Box::new(policy())));
         world.deploy(spec).unwrap();
         world.run_for(15);
-        assert_eq!(status(&world, 0).2.contains("backups omit /var/lib/db"), is_omitted, "{destination}");
+        assert_eq!(status(&world, 0).2.contains("would omit /var/lib/db"), is_omitted, "{destination}");
     }
 }

@@ -9,7 +9,7 @@ use ring_types::{
 };
 
 use crate::data_world::with_folder;
-use crate::world::{World, gated, job, needs, worker};
+use crate::world::{World, gated, job, needs, replacing, worker};
 
 pub(crate) fn edit_info(world: &mut World, node: NodeId, edit: impl FnOnce(&mut NodeInfo)) {
     let known = world.state.node(node).unwrap().clone();
@@ -214,9 +214,9 @@ fn the_old_version_leaves_the_only_free_node_to_the_new_one() {
 #[test]
 fn an_update_waits_for_the_capacity_of_an_instance_that_was_stopped_before_its_start() {
     let mut world = World::with_nodes(3);
-    let old = world.create(needs(gated("db", 3, "v1"), 3000, 0));
+    let old = world.create(needs(replacing(gated("db", 3, "v1")), 3000, 0));
     world.settle();
-    let new = world.create(needs(gated("db", 3, "v2"), 3000, 0));
+    let new = world.create(needs(replacing(gated("db", 3, "v2")), 3000, 0));
     world.settle();
     world.prepare_all(new);
     assert_eq!(world.instances(old).iter().filter(|i| i.goal > Goal::Run).count(), 1, "one stop frees enough capacity");

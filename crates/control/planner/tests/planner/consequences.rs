@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ring_state::{ApplyDeployment, AuditContext, AuditedCommand, Command, consequences};
 use ring_types::ingress::RouteDefinition;
-use ring_types::{DeploymentId, EnvValue, MountSpec, Permission, Specification, VolumeKind};
+use ring_types::{DeploymentId, EnvValue, MountSpec, NetworkMode, Permission, Specification, Upload, UploadChanges, VolumeKind};
 
 use crate::data_world::{mount, with_folder};
 use crate::volume_world::{assert_refused, single};
@@ -68,7 +68,12 @@ fn an_ordinary_update_has_no_harmful_consequence() {
 fn each_mistake_has_its_consequence() {
     let data = mount(VolumeKind::Volume, "data");
     let at_image_volume = MountSpec { destination: "/var/lib/db".into(), ..data.clone() };
-    for (old, new, expected) in [
+    let read_only = MountSpec { permission: Permission::ReadOnly, ..data.clone() };
+    let image = format!("ring.internal/upload/app@sha256:{}", "1".repeat(64));
+    let upload = Some(Box::new(Upload { image, file: false, changes: UploadChanges::Merge }));
+    let mut with_tcp_route = with_route("a.test", true);
+    with_tcp_route.routes.push(RouteDefinition { port: 80, ..crate::ingress::routed(gated("db", 1, "v1")).routes.remove(0) });
+    let mistakes = vec![
         (single(&["data"]), with_mount(MountSpec { source: "other".into(), ..data.clone() }), "data-hidden:ns/db"),
         (single(&["data"]), with_mount(MountSpec { destination: "/other".into(), ..data }), "data-hidden:ns/db"),
         (with_folder(1, "v1"), gated("db", 1, "v1"), "data-hidden:ns/db"),
@@ -79,8 +84,16 @@ fn each_mistake_has_its_consequence() {
         ),
         (with_route("a.test", true), with_route("a.test", false), "access-opened:ns/db"),
         (with_route("a.test", true), with_route("b.test", false), "access-opened:ns/db"),
+        (with_route("a.test", true), Specification { network: NetworkMode::Host, ..gated("db", 2, "v1") }, "access-opened:ns/db"),
+        (with_route("a.test", true), with_tcp_route, "access-opened:ns/db"),
+        (
+            with_mount(read_only.clone()),
+            with_mount(MountSpec { source: String::new(), upload, ..read_only }),
+            "data-hidden:ns/db",
+        ),
         (with_password("one"), with_password(""), "value-emptied:ns/db"),
-    ] {
+    ];
+    for (old, new, expected) in mistakes {
         let found = of_update(old, new);
         assert_eq!(found.split(' ').next(), Some(expected), "{found}");
     }
@@ -125,6 +138,9 @@ fn the_anonymous_volumes_of_a_deleted_worker_stay_until_a_user_names_them() {
             assert_eq!(world.data(), data);
         }
     }
+    let covering = with_mount(MountSpec { destination: "/var/lib/db".into(), ..mount(VolumeKind::Bind, "/srv/db") });
+    let command = apply(&mut world, covering);
+    assert_refused(world.attempt(checked(command, "")), "data-hidden:ns/db");
     for command in [Command::DeleteNamespace { name: name("ns") }, delete_data()] {
         assert_refused(world.attempt(checked(command, "")), "data-deleted:ns/db");
     }

@@ -3,7 +3,7 @@
 use ring_state::{Command, DeploymentChange};
 use ring_types::{Condition, DeploymentStatus, ExitOutcome, Specification};
 
-use crate::world::{World, gated, worker};
+use crate::world::{World, gated, replacing, worker};
 
 fn image(world: &World) -> String {
     world.deployment(world.db()).spec.image.clone()
@@ -83,7 +83,7 @@ fn kept_volumes_stay_while_a_failed_update_of_the_worker_exists() {
         world.run_for(5);
         world.create(keeping("volume3"));
         world.run_for(15);
-        assert_eq!((world.data().len(), world.data() == data), (2, !deletes_both));
+        assert_eq!((world.data().len(), world.data() == data), (2, true));
     }
 }
 
@@ -92,24 +92,24 @@ type Steps = fn(&mut World);
 /// The ways in which a broken second version becomes the current one, without an update that could fail.
 const UNTESTED: [(&str, Steps); 4] = [
     ("scaled to zero during its update", |world| {
-        world.change(gated("db", 1, "volume2-broken"), true);
+        world.change(replacing(gated("db", 1, "volume2-broken")), true);
         world.run_for(6);
         scale(world, 0);
     }),
     ("applied to a stopped worker", |world| {
         world.apply(Command::StopDeployment { id: world.db() });
         world.run_for(5);
-        world.create(Specification { health_checks: Vec::new(), ..gated("db", 0, "volume2-broken") });
+        world.create(Specification { health_checks: Vec::new(), ..replacing(gated("db", 0, "volume2-broken")) });
     }),
     ("applied without replicas, then started", |world| {
-        world.create(gated("db", 0, "volume2-broken"));
+        world.create(replacing(gated("db", 0, "volume2-broken")));
         world.run_for(5);
         scale(world, 1);
     }),
     ("forced on a worker without replicas", |world| {
         scale(world, 0);
         world.run_for(5);
-        world.change(gated("db", 1, "volume2-broken"), true);
+        world.change(replacing(gated("db", 1, "volume2-broken")), true);
     }),
 ];
 
@@ -120,12 +120,12 @@ fn scale(world: &mut World, replicas: u32) {
 #[test]
 fn a_version_that_was_never_ready_does_not_displace_the_data_of_the_last_good_one() {
     for (case, replace) in UNTESTED {
-        let mut world = World::running(gated("db", 1, "volume1"), 2);
+        let mut world = World::running(replacing(gated("db", 1, "volume1")), 2);
         let data = world.data();
         replace(&mut world);
         world.run_for(200);
         assert_eq!((image(&world).as_str(), world.state.deployments().count()), ("volume2-broken", 1), "{case}");
-        world.change(gated("db", 1, "volume3"), true);
+        world.change(replacing(gated("db", 1, "volume3")), true);
         world.run_for(20);
         assert_eq!((image(&world).as_str(), world.state.deployments().count()), ("volume3", 1), "{case}");
         world.restart_or_rollback(world.db(), Command::RollbackDeployment).unwrap();
@@ -136,27 +136,27 @@ fn a_version_that_was_never_ready_does_not_displace_the_data_of_the_last_good_on
 
 #[test]
 fn the_manifest_of_a_skipped_version_returns_to_its_data() {
-    let mut world = World::running(gated("db", 1, "volume1"), 2);
+    let mut world = World::running(replacing(gated("db", 1, "volume1")), 2);
     UNTESTED[3].1(&mut world);
     world.run_for(20);
     let data = world.data();
-    world.change(gated("db", 1, "volume3"), true);
+    world.change(replacing(gated("db", 1, "volume3")), true);
     world.run_for(20);
     assert_ne!(world.data(), data);
-    world.change(gated("db", 1, "volume2-broken"), true);
+    world.change(replacing(gated("db", 1, "volume2-broken")), true);
     world.run_for(20);
     assert_eq!(world.data(), data);
 }
 
 #[test]
 fn a_version_that_becomes_ready_later_is_the_target_of_a_rollback() {
-    let mut world = World::running(gated("db", 1, "volume1"), 2);
-    world.create(gated("db", 0, "volume2"));
+    let mut world = World::running(replacing(gated("db", 1, "volume1")), 2);
+    world.create(replacing(gated("db", 0, "volume2")));
     world.run_for(5);
     scale(&mut world, 1);
     world.run_for(20);
     let data = world.data();
-    world.create(gated("db", 1, "volume3"));
+    world.create(replacing(gated("db", 1, "volume3")));
     world.run_for(20);
     world.restart_or_rollback(world.db(), Command::RollbackDeployment).unwrap();
     world.run_for(20);
@@ -167,7 +167,7 @@ fn a_version_that_becomes_ready_later_is_the_target_of_a_rollback() {
 fn the_last_good_data_survives_any_sequence_of_versions_without_replicas() {
     // `k` and `b` are broken versions with and without `anonymous_volumes: keep`, and `r` is a rollback.
     for (keeps, steps) in [(false, "brbbr"), (false, "bbrrr"), (true, "kbbr"), (true, "bbkr"), (true, "krbbr")] {
-        let mut world = World::running(Specification { keep_anonymous: keeps, ..gated("db", 1, "volume1") }, 2);
+        let mut world = World::running(Specification { keep_anonymous: keeps, ..replacing(gated("db", 1, "volume1")) }, 2);
         let data = world.data();
         scale(&mut world, 0);
         for (number, step) in steps.chars().enumerate() {
@@ -187,9 +187,9 @@ fn the_last_good_data_survives_any_sequence_of_versions_without_replicas() {
 
 #[test]
 fn a_rollback_waits_for_the_node_with_the_last_good_data() {
-    let mut world = World::running(gated("db", 1, "volume1"), 2);
+    let mut world = World::running(replacing(gated("db", 1, "volume1")), 2);
     let data = world.data();
-    world.create(gated("db", 0, "volume2-broken"));
+    world.create(replacing(gated("db", 0, "volume2-broken")));
     world.run_for(5);
     world.set_schedulable(data[&0].0, false);
     world.restart_or_rollback(world.db(), Command::RollbackDeployment).unwrap();
@@ -204,16 +204,16 @@ fn a_rollback_waits_for_the_node_with_the_last_good_data() {
 #[test]
 fn the_update_of_a_stopped_worker_says_that_it_stays_stopped_and_its_old_manifest_starts_it() {
     for seconds in [5, 200] {
-        let mut world = World::running(gated("db", 1, "v1"), 2);
+        let mut world = World::running(replacing(gated("db", 1, "v1")), 2);
         let old = world.db();
         world.apply(Command::StopDeployment { id: old });
         world.run_for(5);
-        let new = world.create(gated("db", 1, "v2-broken"));
+        let new = world.create(replacing(gated("db", 1, "v2-broken")));
         world.run_for(seconds);
         let is_updating = world.deployment(old).conditions.contains(&Condition::RollingOut);
         let says_stopped = world.deployment(new).message.contains("stays stopped until `ring start ns/db`");
         assert_eq!((is_updating, says_stopped), (seconds == 5, seconds == 200));
-        assert_eq!(world.create(gated("db", 1, "v1")), old);
+        assert_eq!(world.create(replacing(gated("db", 1, "v1"))), old);
         world.run_for(10);
         assert_eq!(world.slots().len(), 1);
     }
@@ -221,15 +221,15 @@ fn the_update_of_a_stopped_worker_says_that_it_stays_stopped_and_its_old_manifes
 
 #[test]
 fn a_version_that_a_rollback_has_restored_counts_as_good_before_it_starts() {
-    let mut world = World::running(gated("db", 1, "volume1"), 2);
+    let mut world = World::running(replacing(gated("db", 1, "volume1")), 2);
     let data = world.data();
-    world.create(gated("db", 1, "volume2"));
+    world.create(replacing(gated("db", 1, "volume2")));
     world.run_for(20);
     scale(&mut world, 0);
     world.run_for(5);
     world.restart_or_rollback(world.db(), Command::RollbackDeployment).unwrap();
     world.run_for(5);
-    world.create(gated("db", 0, "volume3-broken"));
+    world.create(replacing(gated("db", 0, "volume3-broken")));
     world.run_for(5);
     world.restart_or_rollback(world.db(), Command::RollbackDeployment).unwrap();
     scale(&mut world, 1);
@@ -239,11 +239,11 @@ fn a_version_that_a_rollback_has_restored_counts_as_good_before_it_starts() {
 
 #[test]
 fn a_rollback_continues_with_the_volumes_that_a_working_version_keeps() {
-    let mut world = World::running(gated("db", 1, "volume1"), 2);
-    world.create(gated("db", 1, "volume2"));
+    let mut world = World::running(replacing(gated("db", 1, "volume1")), 2);
+    world.create(replacing(gated("db", 1, "volume2")));
     world.run_for(20);
     let data = world.data();
-    world.create(Specification { keep_anonymous: true, ..gated("db", 1, "volume2") });
+    world.create(Specification { keep_anonymous: true, ..replacing(gated("db", 1, "volume2")) });
     world.restart_or_rollback(world.db(), Command::RollbackDeployment).unwrap();
     world.run_for(20);
     assert_eq!((image(&world).as_str(), world.data()), ("volume1", data));

@@ -7,7 +7,7 @@ use ring_types::{
 };
 
 use crate::data_world::{mount, with_folder};
-use crate::world::{World, gated, job, needs, worker};
+use crate::world::{World, gated, job, needs, replacing, worker};
 
 /// A database with each kind of data.
 fn databases(image: &str) -> [Specification; 3] {
@@ -156,10 +156,10 @@ fn scaling_before_the_first_report_does_not_give_up_the_volumes_of_the_image() {
 
 #[test]
 fn an_update_keeps_old_anonymous_volumes_for_one_rollback() {
-    let mut world = started(gated("db", 1, "volume-1"));
+    let mut world = started(replacing(gated("db", 1, "volume-1")));
     let first = world.data();
     let (node, storage) = first[&0].clone();
-    world.create(gated("db", 1, "volume-2"));
+    world.create(replacing(gated("db", 1, "volume-2")));
     assert_eq!(world.run_for(15), 1, "versions with their own volumes overlap");
     assert_ne!(world.data()[&0].1, storage);
     world.restart_or_rollback(world.db(), Command::RollbackDeployment).unwrap();
@@ -167,7 +167,7 @@ fn an_update_keeps_old_anonymous_volumes_for_one_rollback() {
     assert_eq!(world.data(), first);
     for image in ["volume-3", "volume-4"] {
         assert!(world.state.kept_volumes(node).contains(storage[0].as_str()));
-        world.create(gated("db", 1, image));
+        world.create(replacing(gated("db", 1, image)));
         world.run_for(15);
     }
     assert!(!world.state.kept_volumes(node).contains(storage[0].as_str()));

@@ -4,7 +4,7 @@ use ring_state::{Command, DeploymentChange, InstanceReport};
 use ring_types::{InstanceState, MountSpec, NodeStatus, Permission, Specification, Upload, UploadChanges, VolumeKind};
 
 use crate::data_world::mount;
-use crate::world::{World, gated};
+use crate::world::{World, gated, replacing};
 
 fn keeping(replicas: u32, image: &str) -> Specification {
     Specification { keep_anonymous: true, ..gated("db", replicas, image) }
@@ -13,7 +13,7 @@ fn keeping(replicas: u32, image: &str) -> Specification {
 #[test]
 fn the_volumes_survive_the_new_field_a_rollback_and_a_failed_update() {
     for replicas in [1, 3] {
-        let mut world = World::running(gated("db", replicas, "volume1"), 4);
+        let mut world = World::running(replacing(gated("db", replicas, "volume1")), 4);
         let data = world.data();
         let check = |world: &mut World, image: &str| {
             assert!(world.run_for(70) >= replicas - 1);

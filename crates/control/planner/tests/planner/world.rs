@@ -69,6 +69,11 @@ pub(crate) fn gated(name: &str, replicas: u32, image: &str) -> Specification {
     Specification { health_checks, image: image.to_owned(), ..worker(name, replicas) }
 }
 
+/// Each version gets its own anonymous volumes.
+pub(crate) fn replacing(spec: Specification) -> Specification {
+    Specification { keep_anonymous: false, ..spec }
+}
+
 pub(crate) fn job(name: &str) -> Specification {
     Specification::new(self::name("ns"), self::name(name), Kind::Job, RuntimeKind::Docker, "img")
 }

@@ -43,8 +43,11 @@ async fn a_plan_lists_changes_without_applying_them() {
 async fn a_plan_shows_the_update_strategy() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
-    let check =
-        json!({ "health_checks": [{ "type": "tcp", "port": 80, "interval": "1s", "timeout": "1s", "on_failure": "alert" }] });
+    // No instance runs here. With kept volumes, such a worker would be replaced at once.
+    let check = json!({
+        "health_checks": [{ "type": "tcp", "port": 80, "interval": "1s", "timeout": "1s", "on_failure": "alert" }],
+        "anonymous_volumes": "replace",
+    });
     admin.post("/deployments", &worker("a:1", check.clone())).await.expect(200);
     let plan = async |path: &str, manifest: &Value| {
         let plan = admin.post(path, manifest).await.expect(200)["deployments"][0].clone();
@@ -69,9 +72,9 @@ async fn a_plan_shows_the_update_strategy() {
 async fn a_plan_shows_the_pace_of_an_update() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
-    admin.post("/deployments", &worker("a:1", json!({}))).await.expect(200);
+    admin.post("/deployments", &worker("a:1", json!({ "anonymous_volumes": "replace" }))).await.expect(200);
     let plan = async |image: &str, update: Value| {
-        let manifest = worker(image, json!({ "update": update }));
+        let manifest = worker(image, json!({ "update": update, "anonymous_volumes": "replace" }));
         let plan = admin.post("/deployments?dry_run=true", &manifest).await.expect(200)["deployments"][0].clone();
         assert_eq!(plan["warnings"], json!([]));
         (plan["how"].clone(), plan["pace"].clone())
@@ -114,7 +117,7 @@ async fn a_plan_needs_the_rights_of_an_apply_obeys_its_rules_and_keeps_passwords
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_plan_names_what_ties_a_deployment_to_its_nodes_and_what_it_discards() {
+async fn a_plan_names_what_ties_a_deployment_to_its_nodes() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let plan =
@@ -135,19 +138,5 @@ async fn a_plan_names_what_ties_a_deployment_to_its_nodes_and_what_it_discards()
         assert!(planned["changes"][0]["path"].as_str().unwrap().starts_with(path), "{planned}");
     }
 
-    let anonymous = worker("a:1", json!({ "replicas": 1, "volumes": [{ "type": "volume", "destination": "/data" }] }));
-    let applied = admin.post("/deployments", &anonymous).await.expect(200);
-    let removed = "this version removes the mount of /srv/db at /data, the mount of /var/run/app.sock at /app.sock";
-    assert_eq!(applied["deployments"][0]["warnings"][0], removed);
-    let warning = applied["deployments"][0]["warnings"][1].as_str().unwrap();
-    assert!(
-        warning.contains("each update discards its data") && warning.ends_with(r#"volumes: ["web-data:/data"]"#),
-        "{warning}"
-    );
-
-    let idle = |replicas: u32| worker("a:1", json!({ "name": "idle", "replicas": replicas, "volumes": ["/srv/idle:/data"] }));
-    admin.post("/deployments", &idle(0)).await.expect(200);
-    let planned = plan(&idle(1)).await;
-    assert!(planned["warnings"][0].as_str().unwrap().contains("knows no node with the host folder /srv/idle"), "{planned}");
     control.stop().await;
 }

@@ -51,8 +51,8 @@ async fn scaling_does_not_cancel_an_update() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let checks = json!([{ "type": "tcp", "port": 80, "interval": "1s", "timeout": "1s", "readiness": true }]);
-    let old = apply(&admin, "web", json!({ "health_checks": checks })).await;
-    let new = apply(&admin, "web", json!({ "health_checks": checks, "command": ["new"] })).await;
+    let old = apply(&admin, "web", json!({ "health_checks": checks, "anonymous_volumes": "replace" })).await;
+    let new = apply(&admin, "web", json!({ "health_checks": checks, "anonymous_volumes": "replace", "command": ["new"] })).await;
     assert_rejected(scale(&admin, old, 2, "k").await, 409, &format!("scale {new} instead"));
     assert_eq!(scale(&admin, new, 3, "k").await.expect(200)["rollout"], "progressing");
     assert_eq!(admin.get(&format!("/deployments/{old}")).await.expect(200)["desired_replicas"], 3);

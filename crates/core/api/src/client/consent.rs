@@ -1,9 +1,9 @@
 //! The losses that the requests of a client accept.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ring_types::{Accepted, Consequence, LossName};
+use tokio::sync::watch;
 
 use super::{Client, ClientError};
 use crate::problem::Problem;
@@ -14,13 +14,13 @@ pub type Question = fn(Vec<Consequence>) -> Pin<Box<dyn Future<Output = bool> + 
 /// Clones share the answers, so that a command with several requests asks only once.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Consent {
-    accepted: Arc<Mutex<Accepted>>,
+    accepted: watch::Sender<Accepted>,
     question: Option<Question>,
 }
 
 impl Consent {
-    pub(super) fn accepted(&self) -> MutexGuard<'_, Accepted> {
-        self.accepted.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn accepted(&self) -> Accepted {
+        self.accepted.borrow().clone()
     }
 
     /// Returns the error, unless it is a refusal of losses that a person now accepts.
@@ -35,7 +35,7 @@ impl Consent {
             return Err(ClientError::Problem(Box::new(Problem { consequences: Vec::new(), ..Problem::clone(problem) })));
         }
         for loss in &refused {
-            self.accepted().add(loss.name());
+            self.accepted.send_modify(|all| all.add(loss.name()));
         }
         Ok(())
     }
@@ -45,11 +45,11 @@ impl Client {
     /// Lets the changes of this client cause these losses too.
     #[must_use]
     pub fn accepting(mut self, losses: impl IntoIterator<Item = LossName>) -> Self {
-        let mut accepted = self.consent.accepted().clone();
+        let mut accepted = self.consent.accepted();
         for loss in losses {
             accepted.add(loss);
         }
-        self.consent.accepted = Arc::new(Mutex::new(accepted));
+        self.consent.accepted = watch::Sender::new(accepted);
         self
     }
 

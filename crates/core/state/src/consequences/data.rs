@@ -8,28 +8,41 @@ use ring_types::{Consequence, Kind, MountSpec, Permission, Specification, Transf
 
 use super::succession::Succession;
 use crate::commands::refusal::{full_name, name_of};
-use crate::{SlotHome, State, Transfer};
+use crate::{Deployment, SlotHome, State, Transfer};
 
 /// The named volumes and host folders that the program no longer finds at their path.
 pub(super) fn of_mounts(step: &Succession<'_>, old: &Specification) -> Vec<Consequence> {
     let new = &*step.new.spec;
     // The state machine has its own refusal for a change of `per_replica`.
     let stays = |mount: &MountSpec| new.volumes.iter().any(|other| other.is_same_place(mount) || becomes_read_only(mount, other));
-    let hidden = old.volumes.iter().filter(|mount| mount.holds_data() && !stays(mount) && has_data(step, mount));
+    // When the last writer of a project's folder leaves, its readers get the files of the workstation in place of the volume.
+    let gets_upload = |mount: &MountSpec| {
+        let is_fresh_copy =
+            |other: &MountSpec| other.source.is_empty() && other.upload.as_ref().is_some_and(|upload| !upload.file);
+        mount.object().is_some() && new.volumes.iter().any(|other| is_at(other, &mount.destination) && is_fresh_copy(other))
+    };
+    let counts = |mount: &MountSpec| mount.holds_data() || gets_upload(mount);
+    let hidden = old.volumes.iter().filter(|mount| counts(mount) && !stays(mount) && has_data(step, mount));
     let describe = |mount: &MountSpec| {
         let (path, data) = (&mount.destination, source_of(mount));
         let loss = match new.volumes.iter().find(|other| is_at(other, path)) {
             Some(other) => format!("the data in {data} would vanish from {path}, which gets {}", source_of(other)),
             None => format!("the data in {data} would vanish from {path}"),
         };
-        step.consequence(DataHidden, loss, format!("keep the mount {}:{path}, or copy the data first", mount.source))
+        step.consequence(
+            DataHidden,
+            loss,
+            format!("keep the former mount at {path}, or copy what you need and then accept the loss"),
+        )
     };
     hidden.map(describe).collect()
 }
 
-/// A folder of a project gets `:ro`. A program that writes there fails, and cannot take it for its empty data.
+/// A file of a project gets `:ro`, as ring advises. A folder can have files that only the program has written.
 fn becomes_read_only(old: &MountSpec, new: &MountSpec) -> bool {
-    old.upload.is_some() && new.permission == Permission::ReadOnly && is_at(new, &old.destination)
+    old.upload.as_ref().is_some_and(|upload| upload.file)
+        && new.permission == Permission::ReadOnly
+        && is_at(new, &old.destination)
 }
 
 fn is_at(mount: &MountSpec, path: &str) -> bool {
@@ -72,10 +85,6 @@ pub(super) fn of_anonymous_volumes(step: &Succession<'_>) -> Vec<Consequence> {
     let homes = step.before.homes_named(&old.spec.namespace, &old.spec.name);
     let own = homes.filter(|home| home.owner == Some(old.volume_owner()) && home.has_anonymous_data());
     let paths: BTreeSet<_> = own.flat_map(|home| home.volumes.keys()).collect();
-    let is_covered = |spec: &Specification, path: &str| {
-        let in_memory = spec.container.as_ref().is_some_and(|options| options.tmpfs.contains_key(path));
-        in_memory || spec.volumes.iter().any(|mount| is_at(mount, path) && (!mount.source.is_empty() || mount.upload.is_some()))
-    };
     let describe = |path: &String| {
         let safe_way = if step.is_rename() {
             format!("keep the name '{}', or copy the data with a dump", old.spec.name)
@@ -93,6 +102,29 @@ pub(super) fn of_anonymous_volumes(step: &Succession<'_>) -> Vec<Consequence> {
         ))
     };
     paths.into_iter().filter(|path| !is_covered(&old.spec, path)).filter_map(describe).collect()
+}
+
+/// Another mount takes the place of the anonymous volume at this path.
+fn is_covered(spec: &Specification, path: &str) -> bool {
+    let in_memory = spec.container.as_ref().is_some_and(|options| options.tmpfs.contains_key(path));
+    in_memory || spec.volumes.iter().any(|mount| is_at(mount, path) && (!mount.source.is_empty() || mount.upload.is_some()))
+}
+
+/// A new worker covers an anonymous volume that a deleted one of its name has left.
+pub(super) fn of_left_volumes(before: &State, new: &Deployment) -> Vec<Consequence> {
+    let (spec, name) = (&new.spec, name_of(&new.spec));
+    let left = before.homes_named(&spec.namespace, &spec.name).filter(|home| before.is_left_over(home));
+    let paths = left.filter(|home| home.owner == Some(new.volume_owner())).flat_map(|home| home.volumes.keys());
+    let describe = |path| {
+        let loss = format!("the new mount at {path} would hide the anonymous volume that the deleted worker has left");
+        Consequence::new(
+            DataHidden,
+            &name,
+            loss,
+            format!("remove that mount, or delete the data with `ring rm {name} --delete-data`"),
+        )
+    };
+    paths.filter(|path| is_covered(spec, path)).map(describe).collect()
 }
 
 /// The slots that give up their anonymous volumes or host folders. The removal of a node has its own consequence.
@@ -124,7 +156,7 @@ pub(super) fn of_volumes(before: &State, after: &State) -> Vec<Consequence> {
     let current = after.changed_volumes(before).filter_map(|one| after.volume_named(&one.namespace, &one.name));
     let emptied = current.filter_map(|new| {
         let old = before.volume_named(&new.namespace, &new.name).filter(|old| old.lineage.content != new.lineage.content)?;
-        new.lineage.began_empty.then_some(())?;
+        (new.lineage.began_empty && new.lineage.reset_at != old.lineage.reset_at).then_some(())?;
         let name = full_name(&new.namespace, &new.name);
         let kept = after.volume(old.id).filter(|kept| kept.id != new.id);
         let kept = kept.map(|kept| format!("; what is left of its data is in '{}'", full_name(&kept.namespace, &kept.name)));

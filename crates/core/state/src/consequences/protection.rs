@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use ring_types::ConsequenceKind::{AccessOpened, BackupRemoved, FileOmitted, ValueEmptied};
-use ring_types::ingress::RouteDefinition;
-use ring_types::{Consequence, EnvValue, MountSpec, Port, Specification};
+use ring_types::ingress::{RouteDefinition, RouteProtocol};
+use ring_types::{Consequence, EnvValue, MountSpec, NetworkMode, Specification};
 
 use super::succession::Succession;
 use crate::commands::refusal::{full_name, name_of};
@@ -48,7 +48,7 @@ fn heirs<'a>(
 }
 
 pub(super) fn of_settings(step: &Succession<'_>, old: &Specification) -> Vec<Consequence> {
-    let ports = old.ports.iter().filter_map(|port| opened_port(step, old, port));
+    let ports = opened_ports(step, old).into_iter();
     let backups = old.volumes.iter().filter_map(|mount| removed_backup(step, mount));
     let values = emptied_values(old, &step.new.spec).into_iter().map(|field| {
         let safe_way = "set its variable, or remove the entry if the program needs none";
@@ -57,27 +57,47 @@ pub(super) fn of_settings(step: &Succession<'_>, old: &Specification) -> Vec<Con
     ports.chain(backups).chain(values).collect()
 }
 
-fn opened_port(step: &Succession<'_>, old: &Specification, port: &Port) -> Option<Consequence> {
-    let is_public = |spec: &Specification| spec.ports.iter().any(|other| other.target == port.target && other.is_public());
-    (is_public(&step.new.spec) && !is_public(old)).then(|| {
-        let loss = format!("port {} listens only on {}, and would listen on all addresses", port.published, port.host_ip);
-        step.consequence(AccessOpened, loss, format!("keep the address {}", port.host_ip))
-    })
+/// A port of the program that only a loopback address or routes with rules have led to, and that all clients now reach.
+fn opened_ports(step: &Succession<'_>, old: &Specification) -> Vec<Consequence> {
+    let local = old.ports.iter().filter(|port| !port.is_public()).map(|port| port.target);
+    let guarded = old.routes.iter().filter(|route| route.rules.access_rules().next().is_some()).map(|route| route.port);
+    let describe = |port: u16| {
+        let way = open_way(&step.new.spec, port).filter(|_| open_way(old, port).is_none())?;
+        let loss = format!("its port {port} admits only some clients, and {way} would admit all");
+        Some(step.consequence(AccessOpened, loss, "use 127.0.0.1 as the address of a published port, and allow in a route"))
+    };
+    local.chain(guarded).filter_map(describe).collect()
+}
+
+/// The way on which any client reaches all of a port. An HTTP route leads only to the pages of one host.
+fn open_way(spec: &Specification, port: u16) -> Option<String> {
+    if spec.network == NetworkMode::Host {
+        return Some("the network of the host".to_owned());
+    }
+    if let Some(public) = spec.ports.iter().find(|other| other.target == port && other.is_public()) {
+        return Some(format!("the published port {}", public.published));
+    }
+    let is_open = |route: &&RouteDefinition| route.protocol == RouteProtocol::Tcp && route.rules.access_rules().next().is_none();
+    spec.routes.iter().filter(is_open).find(|route| route.port == port).map(|route| format!("the route {}", route.key()))
 }
 
 /// A volume that loses its mount is hidden, and `backup: none` names the loss.
 fn removed_backup(step: &Succession<'_>, mount: &MountSpec) -> Option<Consequence> {
-    mount.backup.as_ref()?.schedule.as_ref()?;
     let (namespace, name) = (&step.new.spec.namespace, mount.volume_of_slot(0)?);
-    step.before.volume_named(namespace, &name).filter(|volume| volume.used)?;
+    let volume = step.before.volume_named(namespace, &name).filter(|volume| volume.used)?;
+    let is_scheduled = |mount: &MountSpec| mount.backup.as_ref().is_some_and(|policy| policy.schedule.is_some());
+    // A policy replaces the default backups, also if it has no schedule.
+    let has_default = |state: &State| state.default_backup_target().is_some() && state.needs_default_backups(volume);
+    if !is_scheduled(mount) && (!has_default(step.before) || has_default(step.after)) {
+        return None;
+    }
     let users = step.after.volume_mounts(namespace, &name).filter(|user| user.is_current());
     // The old version of an update still has the policy.
     let mounts: Vec<_> = users.filter(|user| step.after.child_of(user.deployment).is_none()).map(|user| user.mount).collect();
-    let is_settled =
-        |other: &&MountSpec| other.no_backup || other.backup.as_ref().is_some_and(|policy| policy.schedule.is_some());
+    let is_settled = |other: &&MountSpec| other.no_backup || is_scheduled(other);
     (!mounts.is_empty() && !mounts.iter().any(is_settled)).then(|| {
         let loss = format!("volume '{}' would lose the schedule of its backups", mount.source);
-        step.consequence(BackupRemoved, loss, "keep the field backup, or write backup: none")
+        step.consequence(BackupRemoved, loss, "give it a policy with a schedule, or write backup: none")
     })
 }
 

@@ -18,8 +18,12 @@ pub(super) fn second_writers(before: &State, after: &State, new: &Deployment) ->
         let (first, source) = (name_of(&first.spec), &mount.source);
         Some(Consequence::new(
             ConsequenceKind::TwoWriters,
-            name_of(spec),
-            format!("it would write to '{source}' while '{first}' runs on the same files, which destroys a database"),
+            // Each `ring run` has a new name, so a flag could not name it.
+            if spec.kind == Kind::Job { first.clone() } else { name_of(spec) },
+            format!(
+                "'{}' would write to '{source}' while '{first}' runs on the same files, which destroys a database",
+                spec.name
+            ),
             format!("mount it with :ro, run `ring stop {first}` first, or write shared: true if the program allows that"),
         ))
     };

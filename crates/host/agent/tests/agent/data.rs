@@ -165,7 +165,7 @@ async fn a_restored_cluster_gives_up_only_the_storage_that_it_has_known() {
     remove(&host, first).await;
     complete_a_clean_up(&host, 2).await;
 
-    host.plane.state().incarnation = 1;
+    host.plane.state().incarnation = ring_types::ClusterIncarnation::FIRST.after(7).0;
     host.plane.state().kept.clear();
     restart(&mut host).await;
     complete_a_clean_up(&host, 3).await;

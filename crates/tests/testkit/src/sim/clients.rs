@@ -157,6 +157,7 @@ impl Sim {
         };
         let mut spec = Specification::new(Name::new("ns").ok()?, Name::new(&name).ok()?, kind, RuntimeKind::Docker, "image");
         spec.replicas = if kind == Kind::Worker { self.rng.range(0, 5) as u32 } else { 1 };
+        spec.keep_anonymous &= name != "worker-3";
         // This worker has a local volume, so it has to wait for its node.
         if name == "worker-2" {
             let (kind, driver, permission) = (VolumeKind::Volume, VolumeDriver::Local, Permission::ReadOnly);

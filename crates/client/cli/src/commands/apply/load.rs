@@ -93,8 +93,8 @@ pub(crate) fn from_options(json: &serde_json::Value, namespace: &Name) -> Result
 
 /// The hint for a wrong manifest ends with a command that checks it. That command needs the same variables.
 fn with_same_variables(error: CliError, args: &ManifestArgs) -> CliError {
-    let options: String =
-        args.env_files.iter().map(|path| format!(" -e {}", text::shell_word(&path.to_string_lossy()))).collect();
+    let paths = args.env_files.iter().map(|path| path.to_string_lossy());
+    let options = paths.map(|path| format!(" -e {}", text::shell_word(&path))).collect::<Vec<_>>().concat();
     let (CliError::Syntax { .. } | CliError::Invalid { .. }, false, Some(step)) = (&error, options.is_empty(), error.next_step())
     else {
         return error;

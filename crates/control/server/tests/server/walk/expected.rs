@@ -74,6 +74,7 @@ impl AccessRule {
             (_, "/silences") => may("webhooks", method != "GET"),
             // These routes delete deployments.
             ("POST", "/namespaces/{name}/prune") => may("deployments", true),
+            ("DELETE", "/anonymous-volumes/{namespace}/{name}") => may("deployments", true),
             (_, "/namespaces/{name}/retention") => may("deployments", method != "GET"),
             // The output belongs to deployments.
             (_, "/namespaces/{name}/logs") => may("deployments", method != "GET"),

@@ -30,9 +30,9 @@ impl Tx<'_> {
         let is_updating = current.id != base.id;
         let serves = self.state.has_running_instance(base);
         let active = is_updating || serves || !self.state.is_final(base);
-        let restarts = !is_updating && self.inherited_volumes(base, request).0 == Some(base.volume_owner());
-        // No instance serves yet, so the restart can wait until the old ones have stopped and have reported their volumes.
-        let awaits_volumes = restarts && self.may_have_unknown_volumes(base);
+        let keeps_volumes = !is_updating && self.inherited_volumes(base, request).0 == Some(base.volume_owner());
+        // No instance serves yet, so the new version can wait until the old ones have stopped and have reported their volumes.
+        let awaits_volumes = keeps_volumes && self.may_have_unknown_volumes(base);
         let may_roll = pace != Pace::Together && active && !awaits_volumes && self.state.can_roll_out(&base.spec, &request.spec);
         let stops_first = self.shares_slot_data(base, request) || self.is_asked_to_stop_first(&request.spec);
         let has_several = request.spec.every_node || (base.desired_replicas() > 1 && request.spec.wanted() > 1);
