@@ -87,8 +87,9 @@ fn removed_backup(step: &Succession<'_>, mount: &MountSpec) -> Option<Consequenc
     let volume = step.before.volume_named(namespace, &name).filter(|volume| volume.used)?;
     let is_scheduled = |mount: &MountSpec| mount.backup.as_ref().is_some_and(|policy| policy.schedule.is_some());
     // A policy replaces the default backups, also if it has no schedule.
-    let has_default = |state: &State| state.default_backup_target().is_some() && state.needs_default_backups(volume);
-    if !is_scheduled(mount) && (!has_default(step.before) || has_default(step.after)) {
+    let had_default = step.before.default_backup_target().is_some() && step.before.needs_default_backups(volume);
+    let replaces_default = had_default && step.after.backup_policy(namespace, &name).is_some();
+    if !is_scheduled(mount) && !replaces_default {
         return None;
     }
     let users = step.after.volume_mounts(namespace, &name).filter(|user| user.is_current());
