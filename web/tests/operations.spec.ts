@@ -289,6 +289,22 @@ test("a scale names a new volume that has backups", async ({ page }) => {
   cluster.command(["volume", "delete", "shop/part-0", "--delete-data"]);
 });
 
+test("a rollback that hides a volume needs the acceptance of that loss", async ({ page }) => {
+  const volumes = [{ type: "volume", source: "notes", destination: `${cluster.directory}/notes` }];
+  for (const spec of [{}, { volumes }]) {
+    await apply(cluster, { notes: { ...spec, placement: { nodes: ["node-1"] } } });
+    cluster.command(["deployment", "wait", "shop/notes"]);
+  }
+  await open(page, cluster, "deployments/shop/notes");
+  await button(page, "Roll back shop/notes").click();
+  await button(page, "Roll back").click();
+  await expect(page.locator("dialog")).toContainText("the data in volume 'notes' would vanish");
+  await review(page, "loss");
+  await button(page, "Roll back and accept the loss").click();
+  await expect(page.locator("dialog")).toHaveCount(0);
+  cluster.command(["rm", "shop/notes"]);
+});
+
 test("a drain empties a node, and a rejected action shows its reason", async ({ page }) => {
   await open(page, cluster, "nodes/node-3");
   await button(page, "Drain node-3").click();

@@ -33,6 +33,7 @@ export interface components {
         ApplyAnswer: components["schemas"]["ApplyReply"] | components["schemas"]["PlanReply"];
         ApplyOutcome: "created" | "updated" | "replaced" | "restored" | "unchanged";
         ApplyReply: {
+            consequences?: components["schemas"]["Consequence"][];
             deployments: components["schemas"]["Applied"][];
             outdated?: components["schemas"]["Outdated"][];
             release?: components["schemas"]["AppliedRelease"] | null;
@@ -85,6 +86,7 @@ export interface components {
             doubtful?: boolean;
             earlier?: boolean;
             id: string;
+            manual?: boolean;
             mode?: components["schemas"]["BackupMode"] | null;
             preferred?: boolean;
             size_bytes: number;
@@ -240,6 +242,14 @@ export interface components {
             node_prefix?: number | null;
             range?: string | null;
         };
+        Consequence: {
+            harmful: boolean;
+            kind: components["schemas"]["ConsequenceKind"];
+            loss: string;
+            object: string;
+            safe_way: string;
+        };
+        ConsequenceKind: "data-deleted" | "data-hidden" | "starts-empty" | "two-writers" | "access-opened" | "backup-removed" | "value-emptied" | "file-omitted" | "address-moved" | "downtime";
         Constraint: string;
         Control: {
             started: components["schemas"]["Started"];
@@ -869,7 +879,7 @@ export interface components {
             deployment: string | number;
         };
         ManifestDeployment: {
-            anonymous_volumes?: "replace" | "keep";
+            anonymous_volumes?: "keep" | "replace";
             autoscale?: components["schemas"]["ManifestAutoscale"];
             build?: components["schemas"]["ManifestBuild"] | string;
             cap_add?: (string | number | boolean)[];
@@ -988,7 +998,7 @@ export interface components {
             export?: boolean;
         };
         ManifestMount: {
-            backup?: components["schemas"]["ManifestBackup"];
+            backup?: components["schemas"]["ManifestBackup"] | "none";
             create?: boolean;
             destination: string;
             driver?: "local" | "nfs";
@@ -1238,6 +1248,7 @@ export interface components {
             volume?: string | null;
         };
         NodeDetails: components["schemas"]["Node"] & {
+            consequences?: components["schemas"]["Consequence"][];
             control_node?: string | null;
             data?: components["schemas"]["NodeData"][];
             problems?: components["schemas"]["NodeProblem"][];
@@ -1371,6 +1382,7 @@ export interface components {
         PlanReply: {
             complete_apply?: boolean;
             configs?: components["schemas"]["PlannedConfig"][];
+            consequences?: components["schemas"]["Consequence"][];
             deployments: components["schemas"]["PlannedDeployment"][];
             namespaces?: components["schemas"]["PlannedNamespace"][];
             release?: components["schemas"]["AppliedRelease"] | null;
@@ -1423,6 +1435,7 @@ export interface components {
         };
         Problem: {
             code?: string;
+            consequences?: components["schemas"]["Consequence"][];
             detail?: string;
             hint?: string | null;
             missing?: string[];
@@ -1542,6 +1555,7 @@ export interface components {
         ReleaseObject: "deployment" | "config";
         ReleaseReply: {
             changes?: components["schemas"]["ReleaseChange"][];
+            consequences?: components["schemas"]["Consequence"][];
             deployments?: components["schemas"]["Applied"][];
             from: number;
             release?: components["schemas"]["Release"] | null;
@@ -1760,6 +1774,7 @@ export interface components {
         Transfer: components["schemas"]["Warnings"] & {
             backup?: string | null;
             bytes: number;
+            consequences?: components["schemas"]["Consequence"][];
             created_at: components["schemas"]["Timestamp"];
             ended_at?: components["schemas"]["Timestamp"] | null;
             from: string;

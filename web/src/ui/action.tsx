@@ -134,10 +134,13 @@ function Confirmation({ action }: { action: Props }) {
       aria-describedby="effect"
       onCancel={close}
     >
-      <form onSubmit={submit} onChange={(event) => {
-        setRefused([]);
-        void load(event.currentTarget);
-      }}>
+      <form
+        onSubmit={submit}
+        onChange={(event) => {
+          setRefused([]);
+          void load(event.currentTarget);
+        }}
+      >
         <h2 id="question">
           {action.label}: {action.subject}
         </h2>

@@ -74,7 +74,11 @@ export function AbortAction({ newest, history }: Props) {
       done="Release aborted"
       preview={async () => {
         const plan = await post(newest, "abort", { ...body, dry_run: true });
-        return { view: <Plan plan={plan} history={history} />, consequences: plan.consequences, run: () => post(newest, "abort", body) };
+        return {
+          view: <Plan plan={plan} history={history} />,
+          consequences: plan.consequences,
+          run: () => post(newest, "abort", body),
+        };
       }}
     />
   );
