@@ -248,7 +248,7 @@ impl World {
         let mut path = route.path.clone();
         if route.path.starts_with("/releases/") {
             path = self.release_path(route, through).await;
-        } else if matches!(route.kind(), "backups" | "copies" | "imports" | "backup-targets") {
+        } else if matches!(route.kind(), "backups" | "copies" | "imports" | "backup-targets" | "anonymous-volumes") {
             path = path.replace("{namespace}", HERE).replace("{name}", "standing");
         } else if let Some((before, rest)) = route.path.split_once('{') {
             let after = rest.split_once('}').unwrap().1;
