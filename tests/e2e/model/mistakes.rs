@@ -87,6 +87,7 @@ impl<'a> User<'a> {
         let route = |host: &str| json!({ "host": format!("{host}.{}.test", self.name), "port": 8080, "tls": false });
         let database = json!({
             "image": IMAGE, "command": [PYTHON, "-S", program], "init": true, "restart": "always", "volumes": mounts,
+            "healthcheck": { "test": ["CMD", "true"], "interval": "1s" },
             "environment": { "TZ": zone, "LOGIN": "shop:${PASSWORD}@db" },
             "x-ring": { "routes": [route("www"), route("admin")], "placement": { "nodes": HOSTS }, "update": { "stop_delay": "0s" } },
         });
@@ -177,6 +178,8 @@ impl<'a> User<'a> {
 
     /// Checks the oracle, and writes the next row.
     fn check(&mut self) -> Result<()> {
+        // The routes of the old version apply until the end of its update.
+        self.ok(&format!("release wait {0}/{0}", self.name))?;
         let current = || self.ask("rows").map(|answer| (answer["zone"] == self.inputs.zone).then_some(answer));
         let answer = wait::eventually(IN_TIME * 2, "an answer of the current version", current)?;
         let rows = json!(self.rows);
@@ -195,8 +198,6 @@ fn run(net: &NetworkLab, seed: u64, length: usize) -> Result<()> {
     let (mut user, rng) = (User::new(net, seed)?, &mut StdRng::seed_from_u64(seed));
     user.deploy()?;
     user.check()?;
-    // ring lets a user correct the mounts of a first version that has never worked.
-    user.ok(&format!("release wait {0}/{0}", user.name))?;
     let further = std::iter::repeat_with(|| *STEPS.choose(rng).unwrap());
     let steps: Vec<_> = [STEPS[seed as usize % STEPS.len()]].into_iter().chain(further).take(length).collect();
     for (at, step) in steps.iter().enumerate() {
