@@ -51,7 +51,7 @@ mod telemetry;
 mod trust;
 mod upgrades;
 mod users_and_tokens;
-mod volume_backups;
+pub(crate) mod volume_backups;
 pub(crate) mod webhook_receiver;
 mod webhooks;
 mod workload_data;

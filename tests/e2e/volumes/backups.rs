@@ -13,6 +13,7 @@ use ring_testkit::{cleanup, wait};
 use serde_json::{Value, json};
 
 use super::database::{Database, cases, runs_all_faults, wait_clean};
+use crate::cluster::volume_backups::end_snapshots;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BackupPhase {
@@ -51,6 +52,7 @@ fn each_backup_of_a_database_under_load_and_faults_has_consistent_balances() {
     let Some(database) = &Database::start("backups").unwrap() else { return };
     let Some(s3) = &mut S3Server::start_or_skip(database.lab.own_ip()).unwrap() else { return };
     s3.create_target(database.cluster.cli()).unwrap();
+    end_snapshots(&database.cluster, TARGET);
     set_policy(database, json!({ "target": TARGET, "mode": "pause", "max_pause": "2m" })).unwrap();
     let sample = [(Frozen, Fault::KillAgent), (Uploading, Fault::RestartS3), (Committing, Fault::KillLeader)];
     for (phase, fault) in cases(&[Opening, Uploading, Frozen, Committing], &FAULTS, &sample) {
@@ -72,7 +74,9 @@ fn each_backup_of_a_database_under_load_and_faults_has_consistent_balances() {
     restic(database.cluster.cli(), "bank", "check --read-data").unwrap();
 }
 
-fn set_policy(database: &Database, policy: Value) -> Result<()> {
+fn set_policy(database: &Database, mut policy: Value) -> Result<()> {
+    // The test starts each backup itself, but the end of all scheduled backups would be a loss.
+    policy["schedule"] = json!("0 0 29 2 *");
     let mut worker = database.bank.worker()?;
     worker["volumes"][0]["backup"] = policy;
     database.cluster.apply_one(worker).map(drop)
