@@ -378,6 +378,8 @@ fn names_of_variant_examples() -> Vec<String> {
 
 /// The examples that no list of variants or rows has.
 const OTHER_EXAMPLES: &[&str] = &[
+    "accepting_apply",
+    "manual_backup",
     "entry",
     "spec_full",
     "spec_plain",
