@@ -157,7 +157,8 @@ impl Sim {
         };
         let mut spec = Specification::new(Name::new("ns").ok()?, Name::new(&name).ok()?, kind, RuntimeKind::Docker, "image");
         spec.replicas = if kind == Kind::Worker { self.rng.range(0, 5) as u32 } else { 1 };
-        spec.keep_anonymous &= name != "worker-3";
+        // With `keep`, a worker that has never started is replaced at once. So only one has it, and the others get updates.
+        spec.keep_anonymous = name == "worker-2";
         // This worker has a local volume, so it has to wait for its node.
         if name == "worker-2" {
             let (kind, driver, permission) = (VolumeKind::Volume, VolumeDriver::Local, Permission::ReadOnly);

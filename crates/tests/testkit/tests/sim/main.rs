@@ -84,7 +84,7 @@ fn random_histories_keep_all_invariants_and_converge() {
     // A history without events proves nothing.
     if seeds.len() >= 100 && pace() == 1 {
         let each = seeds.len() as u64;
-        assert!(updated > each * 3 / 4 && failed > each * 3 / 4, "{updated} {failed}");
+        assert!(updated > each && failed > each);
         assert!(starts > 20 * each && elections > 2 * each && crashes > 2 * each && lost > each / 2);
         assert!(retries > each && timeouts > each / 2, "{retries} {timeouts}");
         assert!(scaled > each / 2 && released > each / 2, "{scaled} {released}");
