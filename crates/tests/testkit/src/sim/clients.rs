@@ -161,24 +161,7 @@ impl Sim {
         spec.keep_anonymous = name == "worker-2";
         // This worker has a local volume, so it has to wait for its node.
         if name == "worker-2" {
-            let (kind, driver, permission) = (VolumeKind::Volume, VolumeDriver::Local, Permission::ReadOnly);
-            let (source, destination) = ("data".to_owned(), "/data".to_owned());
-            spec.volumes = vec![MountSpec {
-                kind,
-                source,
-                destination,
-                key: None,
-                driver,
-                permission,
-                rollout_on_change: false,
-                shared: false,
-                per_replica: false,
-                no_backup: false,
-                mode: None,
-                upload: None,
-                create: false,
-                backup: None,
-            }];
+            spec.volumes = vec![read_only_volume()];
         }
         // This worker has `stop_on_disconnect`, so it never runs twice. Its replacement takes long, so it is rarely replaced.
         if name == "worker-3" {
@@ -214,6 +197,27 @@ impl Sim {
             spec.timeout = self.rng.chance(40).then(|| Span(self.rng.range(500, 12_000)));
         }
         Some(spec)
+    }
+}
+
+fn read_only_volume() -> MountSpec {
+    let (kind, driver, permission) = (VolumeKind::Volume, VolumeDriver::Local, Permission::ReadOnly);
+    let (source, destination) = ("data".to_owned(), "/data".to_owned());
+    MountSpec {
+        kind,
+        source,
+        destination,
+        key: None,
+        driver,
+        permission,
+        rollout_on_change: false,
+        shared: false,
+        per_replica: false,
+        no_backup: false,
+        mode: None,
+        upload: None,
+        create: false,
+        backup: None,
     }
 }
 
