@@ -217,6 +217,8 @@ impl Drop for Server {
             let journal =
                 self.run("journalctl --no-pager --quiet --output short-precise -n 60 -u 'ring-*'; journalctl -k -q -g Killed");
             crate::report::line(&format!("journal of {}:\n{}", self.name, journal.map(|done| done.stdout).unwrap_or_default()));
+            // A server that no longer answers has its last words only here.
+            crate::report::line(&format!("console of {}:\n{}", self.name, self.console()));
         }
         // The lab ends the remaining processes after an error.
         let _ = self.cut_power();
