@@ -91,8 +91,8 @@ fn an_archive_survives_export_and_import() {
     let (home, (source, _)) = (Home::new(), control_node(export, Some(Control::ExitCode(0))));
     let (destination, imported) = control_node(import, Some(Control::ExitCode(0)));
     for (file, start) in [("a.tar", [0, 1]), ("a.tgz", [0x1f, 0x8b])] {
-        let ran = run_in(&home, &source, &format!("volume export data {file}"), 0);
-        assert_has(&ran.err, &["warning: 2 files changed", "ring stop", "mode pause"]);
+        let ran = run_in(&home, &source, &format!("volume export data {file}"), 1);
+        assert_has(&ran.err, &["error: 2 files changed", "ring stop", "mode pause"]);
         assert_eq!(fs::read(home.0.path().join(file)).unwrap()[..2], start);
         let ran = run_in(&home, &destination, &format!("volume import new {file} --runtime podman"), 0);
         assert_has(&ran.out, &["volume default/new imported on a"]);

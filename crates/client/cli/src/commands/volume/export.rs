@@ -61,14 +61,15 @@ pub(super) async fn run(client: &Client, args: Export) -> Result<Reply, CliError
     if let Some(file) = partial {
         file.commit().map_err(failed)?;
     }
-    let warning = (changed > 0).then(|| {
-        format!(
-            "{} changed during the export, so the archive can be inconsistent: stop the writers first with `ring stop`, or use \
-             a backup with mode pause",
-            counted(changed, "file")
-        )
-    });
-    Ok(Reply::default().note(format!("volume {name} exported to {} ({})", place.display(), format_size(bytes))).warn(warning))
+    if changed > 0 {
+        let files = counted(changed, "file");
+        return Err(CliError::Failed {
+            message: format!("{files} changed during the export of volume {name}, so {} can be inconsistent", place.display()),
+            details: Vec::new(),
+            hint: Some("stop the writers first with `ring stop`, or use a backup with mode pause".to_owned()),
+        });
+    }
+    Ok(Reply::default().note(format!("volume {name} exported to {} ({})", place.display(), format_size(bytes))))
 }
 
 /// Returns the output, and for a regular file also its partial file.
