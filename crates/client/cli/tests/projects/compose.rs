@@ -99,6 +99,32 @@ fn a_project_does_not_leave_its_data_in_the_default_namespace() {
 }
 
 #[test]
+fn a_renamed_project_does_not_start_an_empty_database() {
+    let station = Workstation::with(&[("shop/compose.yaml", DATABASE), ("other/compose.yaml", "services: {web: {image: web}}")]);
+    station.apply("shop");
+    let hint = "write `name: shop` in the Compose file";
+    station.write("shop/compose.yaml", &format!("name: store\n{DATABASE}"));
+    assert_eq!(station.fails("apply shop", hint).code, 5);
+    station.write("shop/compose.yaml", DATABASE);
+    std::fs::rename(station.path("shop"), station.path("market")).unwrap();
+    station.fails("apply market", "'shop/db' may have its data");
+
+    // Another workstation can compare only the services.
+    let memory = std::fs::read_to_string(station.path("projects.toml")).unwrap();
+    station.write("projects.toml", "");
+    station.fails("apply market", hint);
+    station.write("review/compose.yaml", &format!("name: review-${{NUMBER:-1}}\n{DATABASE}"));
+    assert_eq!(station.apply("review").0["db"]["namespace"], "review-1");
+
+    // After a deletion, only the volume is left.
+    station.apply("other");
+    station.write("projects.toml", &memory);
+    station.cluster().volumes.push("data");
+    let found = station.fails("apply market", hint);
+    assert!(found.err.contains("'shop/data' may have its data"), "{}", found.err);
+}
+
+#[test]
 fn a_missing_external_volume_is_not_created() {
     let station = Workstation::with(&[("shop/compose.yaml", &DATABASE.replace("{}", "{external: true}"))]);
     assert_eq!(station.fails("apply shop", "the external volume 'data' does not exist").code, 1);

@@ -110,7 +110,8 @@ impl Cluster {
             (_, "/images/platforms") => json!([{ "platform": "linux/arm64", "nodes": 1 }]),
             (_, "/volumes/status") => self.volumes.iter().copied().map(volume).collect(),
             (_, "/deployments") => {
-                self.deployments().into_iter().filter(|one| query.contains(one["namespace"].as_str().unwrap())).collect()
+                let is_wanted = |one: &Value| !query.contains("namespace") || query.contains(one["namespace"].as_str().unwrap());
+                self.deployments().into_iter().filter(is_wanted).collect()
             }
             _ => self.deployments().into_iter().find(|one| path.ends_with(one["id"].as_str().unwrap())).unwrap_or(json!([])),
         };

@@ -16,7 +16,13 @@ fn the_variable_has_priority_over_the_key_and_the_folder() {
         [("", "", "shop"), ("name: ${N}-1", "N=Blog", "blog-1"), ("name: blog", "COMPOSE_PROJECT_NAME=wiki", "wiki")]
     {
         let applied = files(&[("compose.yaml", &format!("{WEB}{key}")), (".env", env)]);
-        assert_eq!((applied.spec("web").namespace.as_str(), applied.loaded.named_by_folder), (name, key.is_empty()));
+        assert_eq!(
+            (
+                applied.spec("web").namespace.as_str(),
+                applied.loaded.name_origin == ring_api::manifest::compose::NameOrigin::Folder
+            ),
+            (name, key.is_empty())
+        );
     }
 }
 

@@ -106,11 +106,10 @@ impl ManifestArgs {
         let (profiles, env_files, namespace) = (&self.profiles, &self.env_files, self.namespace.as_ref());
         let loaded =
             files.load(&Selection { profiles, env_files, namespace, services: &self.services, keep_variables: false })?;
-        let has_implicit_namespace = loaded.named_by_folder && namespace.is_none();
         Ok(Inputs::Compose(ComposeProject {
             loaded,
             folder: files.folder,
-            has_implicit_namespace,
+            has_given_namespace: namespace.is_some(),
             is_partial: !self.services.is_empty(),
         }))
     }

@@ -33,8 +33,8 @@ pub(crate) struct LoadedManifest {
 pub(crate) struct ComposeProject {
     pub(crate) loaded: Loaded,
     pub(super) folder: PathBuf,
-    /// Only the name of the folder has selected the namespace.
-    pub(super) has_implicit_namespace: bool,
+    /// The command names the namespace.
+    pub(super) has_given_namespace: bool,
     /// The command names single services.
     pub(super) is_partial: bool,
 }

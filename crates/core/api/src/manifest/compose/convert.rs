@@ -26,7 +26,7 @@ pub fn load(project: &Project<'_>, options: &Options) -> Result<Loaded, Manifest
         manifest,
         services: merged.active().map(|(name, _)| name.to_owned()).collect(),
         name: merged.name,
-        named_by_folder: merged.named_by_folder,
+        name_origin: merged.name_origin,
         namespace: merged.namespace,
         files: merged.files,
         variables: merged.variables,

@@ -13,5 +13,5 @@ mod translate;
 pub use super::variables::dotenv::read_env_file;
 pub use convert::{convert, load};
 pub use loader::{FILE_NAMES, is_compose};
-pub use project::{Conversion, Finding, Loaded, NestedVolume, Note, Options, Project, Source};
+pub use project::{Conversion, Finding, Loaded, NameOrigin, NestedVolume, Note, Options, Project, Source, reduced_name};
 pub use translate::local_volume_name;

@@ -90,8 +90,8 @@ pub struct Loaded {
     pub manifest: Node,
     /// The name of the project.
     pub name: Name,
-    /// Neither a file nor a variable names the project.
-    pub named_by_folder: bool,
+    /// What has named the project.
+    pub name_origin: NameOrigin,
     /// The namespace of all objects.
     pub namespace: Name,
     /// The merged files, without those of `include` and `extends`.
@@ -121,6 +121,23 @@ pub struct Loaded {
     pub unset: Vec<(String, String)>,
     /// The places in the Compose files, by the path in the manifest.
     pub(super) origins: BTreeMap<String, Finding>,
+}
+
+/// The source of the name of a project.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NameOrigin {
+    /// The name of its folder.
+    Folder,
+    /// The text of the key `name`.
+    File,
+    /// `COMPOSE_PROJECT_NAME`, or a variable in the key `name`.
+    Variable,
+}
+
+/// The name that Compose makes of a text, such as the name of a folder.
+pub fn reduced_name(text: &str) -> String {
+    let reduced = text.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_', "");
+    reduced.trim_start_matches(['-', '_']).to_owned()
 }
 
 impl Loaded {

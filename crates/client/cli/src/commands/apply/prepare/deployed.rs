@@ -21,7 +21,7 @@ pub(crate) struct Deployed {
 }
 
 /// `None` if the token lacks the permission.
-pub(super) fn if_permitted<T>(result: Result<T, ClientError>) -> Result<Option<T>, CliError> {
+pub(crate) fn if_permitted<T>(result: Result<T, ClientError>) -> Result<Option<T>, CliError> {
     match result {
         Err(error) if error.status() == Some(403) => Ok(None),
         other => Ok(Some(other?)),

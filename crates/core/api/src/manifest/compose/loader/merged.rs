@@ -11,7 +11,7 @@ use super::{discover, document};
 use crate::MAX_BODY;
 use crate::manifest::compose::model::paths::clean;
 use crate::manifest::compose::model::{Item, Report, Text, mentions};
-use crate::manifest::compose::project::{Options, Project, Source};
+use crate::manifest::compose::project::{NameOrigin, Options, Project, Source, reduced_name};
 use crate::manifest::defaults::Defaults;
 use crate::manifest::syntax::MAX_DEPLOYMENTS;
 use crate::manifest::variables::Variables;
@@ -20,7 +20,7 @@ use crate::manifest::variables::Variables;
 pub(crate) struct Merged {
     pub(crate) root: Item,
     pub(crate) name: Name,
-    pub(crate) named_by_folder: bool,
+    pub(crate) name_origin: NameOrigin,
     pub(crate) namespace: Name,
     pub(crate) files: Vec<String>,
     pub(crate) inactive: Vec<String>,
@@ -54,7 +54,7 @@ pub(crate) fn load(project: &Project<'_>, options: &Options, report: &Report) ->
     if let Some(doubt) = doubt.clone().filter(|_| !options.keep_variables) {
         return Err(doubt);
     }
-    let (name, named_by_folder) = named.unwrap_or_else(|_| (Defaults::default().namespace, true));
+    let (name, name_origin) = named.unwrap_or_else(|_| (Defaults::default().namespace, NameOrigin::Folder));
     let variables = variables.overridden_by(Variables::from_pairs([("COMPOSE_PROJECT_NAME", name.as_str())]));
     // `COMPOSE_FILE` can lead to another folder. Its `.env` adds variables, but must not rename a deployed project.
     let has_moved = options.env_files.is_empty() && folder != clean(project.folder);
@@ -83,7 +83,7 @@ pub(crate) fn load(project: &Project<'_>, options: &Options, report: &Report) ->
         root,
         namespace: options.namespace.clone().unwrap_or_else(|| name.clone()),
         name,
-        named_by_folder,
+        name_origin,
         files: files.into_iter().map(|file| file.path).collect(),
         variables: stored.clone().overridden_by(variables),
         derives_from_pwd: all_env_files.iter().any(|file| mentions(&file.text, "PWD")),
@@ -94,14 +94,14 @@ pub(crate) fn load(project: &Project<'_>, options: &Options, report: &Report) ->
     Ok(merged)
 }
 
-/// The name, and whether it is that of the folder.
 fn project_name(
     files: &[Source],
     folder: &Path,
     variables: &Variables,
     namespace: Option<&Name>,
-) -> Result<(Name, bool), String> {
+) -> Result<(Name, NameOrigin), String> {
     let mut chosen = variables.get("COMPOSE_PROJECT_NAME").unwrap_or_default().to_owned();
+    let mut origin = NameOrigin::Variable;
     if chosen.is_empty()
         && let Some((file, written)) = files.iter().rev().find_map(|file| Some((file, document::written_name(&file.text)?)))
     {
@@ -110,13 +110,17 @@ fn project_name(
             return Err(format!("{}: name: {error}", file.path));
         }
         chosen.push_str(text.as_str());
+        if chosen == written {
+            origin = NameOrigin::File;
+        }
     }
-    let by_folder = chosen.is_empty();
-    let written = if by_folder { folder.file_name().unwrap_or_default().to_string_lossy().into_owned() } else { chosen };
-    let reduced = written.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_', "");
-    let name = Name::new(reduced.trim_start_matches(['-', '_'])).ok().or_else(|| namespace.cloned());
-    let invalid = || format!("'{written}' gives no project name: add name with 1 to 100 ASCII letters and digits to the file");
-    Ok((name.ok_or_else(invalid)?, by_folder))
+    if chosen.is_empty() {
+        origin = NameOrigin::Folder;
+        chosen.push_str(&folder.file_name().unwrap_or_default().to_string_lossy());
+    }
+    let name = Name::new(&reduced_name(&chosen)).ok().or_else(|| namespace.cloned());
+    let invalid = || format!("'{chosen}' gives no project name: add name with 1 to 100 ASCII letters and digits to the file");
+    Ok((name.ok_or_else(invalid)?, origin))
 }
 
 fn check_services(root: &Item, first: &Source, report: &Report) -> Result<(), String> {
