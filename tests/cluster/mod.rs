@@ -24,6 +24,7 @@ mod joining;
 mod large_manifest;
 mod logs;
 mod loss_suppression;
+mod losses;
 mod lossy_proxy;
 mod malformed_input;
 mod memory;

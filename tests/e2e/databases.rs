@@ -37,7 +37,7 @@ fn databases_keep_each_acknowledged_transaction() {
     let cluster = Cluster::in_lab(&lab, &["c1"], &HOSTS).unwrap();
     let databases = Databases::deploy(&lab, &cluster).unwrap();
     type Step<'a> = fn(&Databases<'a>) -> Result<()>;
-    let steps: [(&str, Step<'_>); 9] = [
+    let steps: [(&str, Step<'_>); 10] = [
         ("crash", Databases::crash),
         ("restart", Databases::restart),
         ("rebalance", Databases::rebalance),
@@ -46,6 +46,7 @@ fn databases_keep_each_acknowledged_transaction() {
         ("update", Databases::update),
         ("rollback", Databases::roll_back),
         ("failed update", Databases::fail_update),
+        ("image with another data folder", Databases::move_data_folder),
         ("prune", Databases::prune),
     ];
     for (name, step) in steps {
@@ -127,6 +128,31 @@ impl<'a> Databases<'a> {
             self.ring(&["apply", &file, "--detach"])?;
         }
         self.all.iter().try_for_each(|database| self.wait_deployment(database.name, |one| one["rollout"] == "failed"))
+    }
+
+    /// The next image has its data in another folder, and would create an empty database there.
+    fn move_data_folder(&self) -> Result<()> {
+        let (docker, next) = (self.lab.docker(HOME), "ring-test/postgres:next");
+        let source = docker.ok(["create", postgres::IMAGE])?;
+        docker.ok(["commit", "--change", "ENV PGDATA=/next", "--change", "VOLUME /next", source.trim(), next])?;
+        docker.ok(["rm", "--volumes", source.trim()])?;
+        for database in &self.all {
+            let (file, server) = (self.write_manifest(database, json!({ "image": next }))?, database.client.server()?);
+            let refused = self.cluster.cli().run(["apply", &file, "--wait"])?;
+            let names_flag =
+                refused.stderr.contains(&format!("/{}`", database.name)) && refused.stderr.contains("--accept data-hidden");
+            ensure!(refused.code == Some(1) && names_flag && refused.stderr.contains("PGDATA changes"), "{refused:?}");
+            ensure!(database.client.server()?.container == server.container, "{} was restarted", database.name);
+        }
+        // A deletion forgets nothing, and the flag then starts the refused version.
+        let [.., database] = &self.all;
+        let file = self.write_manifest(database, json!({ "image": next }))?;
+        self.ring(&["delete", &file])?;
+        let refused = self.cluster.cli().run(["apply", &file, "--wait"])?;
+        ensure!(refused.code == Some(1) && refused.stderr.contains("PGDATA changes"), "{refused:?}");
+        self.ring(&["apply", &file, "--wait", "--accept", "data-hidden"])?;
+        ensure!(database.client.accept_loss()? > 0, "the new folder must be empty");
+        Ok(())
     }
 
     /// An operator deletes the unused volumes, and the disk with the host folder is not mounted.

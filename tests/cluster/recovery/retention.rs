@@ -59,7 +59,7 @@ fn the_backups_of_empty_data_leave_those_of_the_lost_data() {
 }
 
 #[test]
-fn neither_a_rollback_nor_a_deploy_token_shortens_the_retention() {
+fn neither_a_rollback_nor_an_apply_shortens_the_retention_at_once() {
     let policy = |last: u32| json!({ "mode": "live", "keep": { "last": last } });
     let Some(shop) = Shop::start(1, policy(1)) else { return };
     let mut second = shop.database(policy(30));
@@ -78,7 +78,7 @@ fn neither_a_rollback_nor_a_deploy_token_shortens_the_retention() {
     assert_eq!(shop.backups().len(), 2);
     assert!(shop.ok("status").contains("a shorter retention deletes backups from"));
     shop.back_up_on_schedule(shop.cluster.cli(), policy(1));
-    assert!(shop.backups().len() == 1 && !shop.ok("status").contains("retention"));
+    assert_eq!(shop.backups().len(), 3, "the typo of an administrator waits too");
 }
 
 #[test]

@@ -25,7 +25,7 @@ export interface components {
             namespace: string;
             number: number;
         };
-        AppliedSecret: components["schemas"]["Warnings"] & {
+        AppliedSecret: {
             changed: boolean;
             name: string;
             namespace: string;
@@ -145,7 +145,7 @@ export interface components {
             replicas: number;
             requests: number;
         };
-        Cause: "starting" | "running" | "queued" | "dependency" | "predecessor" | "no_capacity" | "unproven" | "updating" | "crashing" | "unhealthy" | "start_failed" | "node_unreachable" | "no_node" | "dependency_missing" | "dependency_failed" | "reference_missing" | "promotion" | "too_large" | "exited" | "node_lost" | "invalid_schedule" | "update_failed" | "stopped" | "deleted" | "scheduled" | "scaled_to_zero" | "data_missing" | "unknown_user" | "upload_conflict" | "pulling";
+        Cause: "starting" | "running" | "queued" | "dependency" | "predecessor" | "no_capacity" | "unproven" | "updating" | "crashing" | "unhealthy" | "start_failed" | "node_unreachable" | "no_node" | "dependency_missing" | "dependency_failed" | "reference_missing" | "promotion" | "too_large" | "exited" | "node_lost" | "invalid_schedule" | "update_failed" | "stopped" | "deleted" | "scheduled" | "scaled_to_zero" | "data_missing" | "unknown_user" | "upload_conflict" | "pulling" | "data_moved";
         Certificate: {
             error?: string | null;
             host: string;
@@ -1667,6 +1667,7 @@ export interface components {
         Secret: {
             created_at?: components["schemas"]["Timestamp"] | null;
             id: components["schemas"]["Id"];
+            manual?: boolean;
             name: string;
             namespace: string;
             updated_at?: components["schemas"]["Timestamp"] | null;
@@ -1939,7 +1940,7 @@ export interface components {
             kind: components["schemas"]["WarningKind"];
             subject?: string | null;
         };
-        WarningKind: "ignored_field" | "schedule_step" | "missing_secret" | "missing_object" | "removal" | "placement" | "resources" | "anonymous_volume" | "data" | "backup" | "image" | "update" | "replaced_secret" | "not_restored" | "hidden" | "other";
+        WarningKind: "ignored_field" | "schedule_step" | "missing_secret" | "missing_object" | "removal" | "placement" | "resources" | "anonymous_volume" | "data" | "backup" | "image" | "update" | "not_restored" | "hidden" | "other";
         Warnings: {
             warning_details?: components["schemas"]["WarningDetails"][];
             warnings?: string[];

@@ -1,16 +1,13 @@
 //! Hides passwords of the environment in output for people, which ends up in screenshots and in the logs of pipelines.
 
+use ring_types::is_password_name;
 use serde_json::Value;
 
 const HIDDEN: &str = "(hidden)";
-const WORDS: [&str; 9] = ["PASSWORD", "PASSWD", "PASS", "PWD", "SECRET", "TOKEN", "KEY", "APIKEY", "CREDENTIALS"];
 
 /// The value of a variable, without what its name or the form of a URL marks as a password.
 pub(crate) fn hide(name: &str, value: &str) -> String {
-    let name = name.to_ascii_uppercase();
-    let is_secret =
-        name != "PWD" && (name.ends_with("PASSWORD") || name.split(['_', '.', '-']).any(|part| WORDS.contains(&part)));
-    if is_secret && !name.ends_with("_FILE") && !value.is_empty() {
+    if is_password_name(name) && !value.is_empty() {
         return HIDDEN.to_owned();
     }
     let in_url = value.split_once("://").and_then(|(scheme, rest)| {

@@ -57,7 +57,8 @@ fn add_data(
         exports: exports(state, spec)?,
         volume_ids: volume_ids(state, instance, spec)?,
         slot_volumes: state.volume_home(deployment, instance.slot).map(|home| home.volumes.clone()).unwrap_or_default(),
-        used_data: used_data(state, instance, deployment),
+        used_data: state.used_destinations(deployment, instance.slot),
+        data_paths: state.required_data_paths(deployment).cloned().unwrap_or_default(),
         known_successors: successors.map(ToString::to_string).collect(),
         images: stored_images(state, deployment)?,
         other_uploads: other_uploads(state, spec),
@@ -85,15 +86,6 @@ fn other_uploads(state: &State, spec: &Specification) -> Vec<String> {
     let others = state.deployments_in(&spec.namespace).filter(|other| other.spec.name != spec.name && other.run.is_none());
     let active = others.filter(|other| !other.deleting && other.status != DeploymentStatus::Failed);
     active.flat_map(|other| of(&other.spec)).collect::<BTreeSet<_>>().into_iter().cloned().collect()
-}
-
-/// Returns the destinations of the named volumes and host folders that earlier instances have used.
-fn used_data(state: &State, instance: &Instance, deployment: &Deployment) -> Vec<String> {
-    let volumes =
-        state.slot_mounts(&deployment.spec, instance.slot).filter(|(_, volume)| volume.is_some_and(|volume| volume.used));
-    let home = state.folder_home(deployment, instance.slot).filter(|home| home.used);
-    let folders = deployment.spec.data_folders().filter(|mount| home.is_some_and(|home| home.folders.contains(&mount.source)));
-    volumes.map(|(mount, _)| mount).chain(folders).map(|mount| mount.destination.clone()).collect()
 }
 
 /// Returns the environment variables with values of secrets.

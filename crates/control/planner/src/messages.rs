@@ -164,7 +164,7 @@ pub(crate) fn unknown_exit(reason: UnknownExit) -> &'static str {
 pub(crate) fn start_failure(spec: &Specification, cause: StartFailure, obstacle: Obstacle, detail: &str) -> String {
     let advice = match cause {
         _ if obstacle == Obstacle::UnknownUser => "correct the field user, or add the user; ring retries with growing delays",
-        _ if obstacle == Obstacle::UploadConflict => "ring retries with growing delays",
+        _ if matches!(obstacle, Obstacle::UploadConflict | Obstacle::DataMoved) => "ring retries with growing delays",
         StartFailure::ImageNotFound | StartFailure::ImagePull if spec.stored_image().is_some() => {
             "ring retries with growing delays"
         }

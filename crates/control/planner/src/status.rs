@@ -170,6 +170,7 @@ pub(crate) fn from_start_failure(
         Obstacle::DataMissing => Finding::needs_user(Cause::DataMissing),
         Obstacle::UnknownUser => Finding::failed(Cause::UnknownUser),
         Obstacle::UploadConflict => Finding::failed(Cause::UploadConflict),
+        Obstacle::DataMoved => Finding::failed(Cause::DataMoved),
         Obstacle::Other => Finding::progressing(Cause::StartFailed),
     };
     DerivedStatus::with_reason(status, cause.into(), messages::start_failure(spec, cause, obstacle, message))

@@ -11,7 +11,7 @@ use ring_types::Accepted;
 message! {
     Entry => Entry { at, request, command }
     ApplyConfig => ApplyConfig { id, namespace, name, data, binary, labels }
-    ApplyDeployment => ApplyDeployment { id, spec, registry_password, volumes, rerun, repeat, confirms_retention, source, folder_nodes }
+    ApplyDeployment => ApplyDeployment { id, spec, registry_password, volumes, rerun, repeat, source, folder_nodes }
     ApplySecret => ApplySecret { id, namespace, name, sealed, key, digest, equal_to }
     CreateVolume => CreateVolume { id, namespace, name, driver, source, labels, node }
     ReplaceDeployment => Succession { id, successor, rollout_deadline }

@@ -14,7 +14,7 @@ message! {
     RuntimeReport => RuntimeReport { kind, version, problem }
     InstanceReport => InstanceReport {
         instance, state, address, image_digest, started_at, exit, health, cut_off, prepared, volumes, process_ended, obstacle,
-        pull, interruption, memory_kills, local_image,
+        pull, interruption, memory_kills, local_image, data_paths,
     }
     PullProgress => PullProgress { bytes, total }
     Health => Health { ready, failing, unproven }
@@ -31,7 +31,7 @@ oneof! {
 }
 
 enumeration! {
-    Obstacle => Obstacle { DataMissing, UnknownUser, UploadConflict, Other }
+    Obstacle => Obstacle { DataMissing, UnknownUser, UploadConflict, DataMoved, Other }
     Interruption => Interruption { HostShutdown, EngineRestart, Signal, HostMemory, ClientLost }
     NodeStatus => NodeStatus { Joining, Ready, Unreachable, Lost }
     Goal => Goal { Run, Stop, Remove }

@@ -4,7 +4,7 @@ use ring_state::{
     Account, ApiToken, AuditContext, AuditEntry, AuditObject, AuditRecord, CaPhase, CaRotation, Canary, CanaryStep, Cause, Clock,
     ClusterMeta, Config, DataKey, Deployment, Drain, Drill, Event, EventKind, EventLevel, FailedStart, FailedStarts, FormatRow,
     Instance, JoinRole, JoinToken, Member, MemberState, Migration, Namespace, Node, PastRequest, Phase, PlacementFailure,
-    PlainId, PlainObject, PreviousVersion, RegistryPassword, RejectedNodes, RejectionReason, Role, RolloutPhase, Run,
+    PlainId, PlainObject, Precedent, PreviousVersion, RegistryPassword, RejectedNodes, RejectionReason, Role, RolloutPhase, Run,
     RuntimeOutage, Scale, ScheduleProgress, Secret, SecretHistory, SecretValue, SkippedVersion, SlotHome, Verdict, Volume,
 };
 use ring_types::{Condition, DeploymentStatus};
@@ -20,12 +20,13 @@ message! {
         id, spec, created_at, updated_at, status, reason, message, conditions, restart_count, start_failures, parent, replaces,
         deleting, exit, image_digest, placement_failure, rollout, previous, released, scale, registry_password, version,
         schedule, run, order, completed_before, virtual_ip, routed_since, stopped, failed_starts, anonymous_volumes,
-        volume_origin, restarted_digest, exact_image, untested, skipped, host_suffixes; membership; verdict
+        volume_origin, restarted_digest, exact_image, untested, skipped, host_suffixes, data_paths; membership; verdict
     }
     Verdict => Verdict { phase, cause, proven, deadline, round }
     SkippedVersion => SkippedVersion { spec, volume_origin }
     FailedStart => FailedStart { node, count, at, message }
     SlotHome => SlotHome { namespace, name, owner, slot, node, folders, volumes, used, updated_at, version }
+    Precedent => Precedent { namespace, name, has_data, data_paths, guarded_routes, deleted, updated_at, version }
     ScheduleProgress => ScheduleProgress { handled_until, suspended }
     Run => Run { schedule, scheduled_at, manual, exclusive, replaced }
     Canary => Canary { ready_at, promoted_at, switched }
@@ -111,6 +112,7 @@ enumeration! {
         Starting, Running, Queued, Dependency, Predecessor, NoCapacity, Unproven, Updating, Crashing, Unhealthy, StartFailed,
         NodeUnreachable, NoNode, DependencyMissing, DependencyFailed, ReferenceMissing, Promotion, TooLarge, Exited, NodeLost,
         InvalidSchedule, UpdateFailed, Stopped, Deleted, Scheduled, ScaledToZero, DataMissing, UnknownUser, UploadConflict, Pulling,
+        DataMoved,
     }
     CanaryStep => CanaryStep { Observe, Interrupt, Promote, FailErrors, FailUnobserved }
     CaPhase => CaPhase { Trust, Renew }

@@ -28,6 +28,7 @@ impl fmt::Debug for ClaimResult {
             .field("volume_ids", &self.volume_ids)
             .field("slot_volumes", &self.slot_volumes)
             .field("used_data", &self.used_data)
+            .field("data_paths", &self.data_paths)
             .field("images", &self.images)
             .field("other_uploads", &self.other_uploads)
             .field("known_successors", &self.known_successors)

@@ -14,7 +14,7 @@ message! {
     }
     ReleaseMember => ReleaseMember { spec, registry_password, deployment, image_digest, finished, replicas_before }
     ConfigVersion => ConfigVersion { number, config }
-    Membership => Membership { release, configs, skipped_dependencies, runs_to_end, waited_until, secrets, folder_nodes }
+    Membership => Membership { release, configs, skipped_dependencies, runs_to_end, waited_until, secrets, folder_nodes, moves_data }
     ReleaseTarget => ReleaseTarget { namespace, name, if_release }
     ApplyRelease => ApplyRelease {
         target, on_failure, author, note, prune, namespaces, configs, deployments, force, rollout_deadline, secrets, files, watch,

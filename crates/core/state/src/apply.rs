@@ -33,6 +33,7 @@ mod outages;
 mod paused_nodes;
 mod plain;
 mod plan;
+mod precedents;
 mod problems;
 mod rerun;
 mod retention;
@@ -88,6 +89,9 @@ impl State {
         }
         let reply = match result {
             Ok(reply) => {
+                if let Some(accepted) = accepted.filter(|accepted| !accepted.names.is_empty()) {
+                    tx.accept_moved_data(accepted, &reply);
+                }
                 tx.assign_node_slots();
                 tx.pin_stored_images();
                 tx.trim_events();

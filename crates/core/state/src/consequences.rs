@@ -3,6 +3,7 @@
 //! Plans show the result, and the commit refuses each harmful consequence that the request does not accept. So the kinds and the
 //! objects are rules of the data format. The texts never enter the state, and can change.
 
+mod access;
 mod availability;
 mod data;
 mod hosts;
@@ -12,9 +13,10 @@ mod writers;
 
 use ring_types::{Accepted, Consequence, RequestId, Timestamp};
 
-use self::succession::{changed_versions, successions};
+pub(crate) use self::succession::has_run;
+use self::succession::{Succession, changed_versions, deleted_predecessor, successions};
 use crate::commands::refusal::reason;
-use crate::{Command, Entry, RefusalReason, State};
+use crate::{Command, Deployment, Entry, RefusalReason, State};
 
 /// All consequences of the step from `before` to `after`, the worst first.
 pub fn consequences(before: &State, after: &State) -> Vec<Consequence> {
@@ -35,15 +37,34 @@ pub(crate) fn of_deployments(before: &State, after: &State) -> Vec<Consequence> 
     let versions = changed_versions(before, after);
     let mut found = Vec::new();
     for step in successions(before, after, &versions) {
-        found.extend(step.lasting(|old| data::of_mounts(&step, old)));
+        found.extend(of_specifications(&step, &versions));
         found.extend(data::of_anonymous_volumes(&step));
-        found.extend(step.lasting(|old| protection::of_routes(&step, old, &versions)));
-        found.extend(step.lasting(|old| protection::of_settings(&step, old)));
+        found.extend(data::of_runs(&step));
         found.extend(availability::of_update(&step, &versions));
     }
-    found.extend(versions.iter().flat_map(|new| data::of_left_volumes(before, new)));
-    found.extend(versions.iter().flat_map(|new| writers::second_writers(before, after, new)));
+    for new in versions.iter().copied() {
+        let deleted = deleted_predecessor(before, new);
+        if let Some(old) = &deleted {
+            found.extend(of_specifications(&Succession { before, after, old, new }, &versions));
+        }
+        found.extend(data::of_left_volumes(before, new));
+        found.extend(data::of_paths(after, new));
+        found.extend(access::of_added_routes(before, deleted.as_ref(), new));
+        found.extend(writers::second_writers(before, after, new));
+    }
     found
+}
+
+/// The rules that need only the old specification, so that they also hold after its deletion.
+fn of_specifications(step: &Succession<'_>, versions: &[&Deployment]) -> Vec<Consequence> {
+    [
+        step.lasting(|old| data::of_mounts(step, old)),
+        step.lasting(|old| access::of_routes(step, old, versions)),
+        step.lasting(|old| access::of_ports(step, old)),
+        step.lasting(|old| access::of_password(step, old)),
+        step.lasting(|old| protection::of_settings(step, old)),
+    ]
+    .concat()
 }
 
 pub(crate) fn check_consequences(before: &State, after: &State, accepted: &Accepted) -> Result<(), RefusalReason> {

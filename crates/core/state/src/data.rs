@@ -4,6 +4,7 @@ pub(crate) mod backup;
 pub(crate) mod backup_retention;
 pub(crate) mod lineage;
 pub(crate) mod node_data;
+pub(crate) mod precedent;
 pub(crate) mod slot_home;
 pub(crate) mod transfer;
 pub(crate) mod volume;

@@ -38,6 +38,7 @@ pub use data::backup::{BackupCommand, BackupRecord, BackupTarget, SnapshotPlan};
 pub use data::backup_retention::AcceptedRetention;
 pub use data::lineage::Lineage;
 pub use data::node_data::NodeData;
+pub use data::precedent::Precedent;
 pub use data::slot_home::{SlotHome, SlotKey};
 pub use data::transfer::{Transfer, TransferCommand, TransferProgress, TransferWork, VolumeCopy};
 pub use data::volume::{CreateVolume, RegistryPassword, Volume};
@@ -184,6 +185,10 @@ pub mod limits {
     /// Slots of deleted workers whose node is remembered, in case they are applied again. The oldest is deleted first. Those with
     /// anonymous volumes do not count, because their hosts would delete the data.
     pub const HOMES_OF_DELETED_WORKERS: usize = 10_000;
+    /// Deleted workers whose data paths and rules of access are remembered. The oldest is deleted first.
+    pub const PRECEDENTS_OF_DELETED_WORKERS: usize = 10_000;
+    /// Ended routes of one worker whose rules of access are remembered.
+    pub const GUARDED_ROUTES: usize = 100;
     /// Nodes with failed starts that a deployment remembers. The oldest is deleted first.
     pub const FAILED_NODES_PER_DEPLOYMENT: usize = 16;
 }

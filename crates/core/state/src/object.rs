@@ -7,9 +7,9 @@ use std::sync::Arc;
 use ring_types::ingress::{DnsZone, IngressSettings};
 use ring_types::network::{AddressPlan, HostSuffix, Ipv4Net};
 use ring_types::{
-    ClusterId, ClusterIncarnation, Condition, DataFormat, DeploymentId, DeploymentStatus, Epoch, ExitOutcome, ExitStatus,
-    Generation, Goal, Health, InstanceId, InstanceState, Interruption, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus,
-    Obstacle, PullProgress, Reason, RequestId, Revision, SecurityLevel, Span, Specification, StopCause, Timestamp,
+    ClusterId, ClusterIncarnation, Condition, DataFormat, DataPaths, DeploymentId, DeploymentStatus, Epoch, ExitOutcome,
+    ExitStatus, Generation, Goal, Health, InstanceId, InstanceState, Interruption, JoinTokenId, MemberId, Name, NodeId, NodeInfo,
+    NodeStatus, Obstacle, PullProgress, Reason, RequestId, Revision, SecurityLevel, Span, Specification, StopCause, Timestamp,
 };
 
 use crate::ingress::routed_ports;
@@ -152,6 +152,8 @@ pub struct Deployment {
     pub skipped: Option<Arc<SkippedVersion>>,
     /// The host name of each slot at the deletion of its last instance, unless it was the first name.
     pub host_suffixes: BTreeMap<u32, HostSuffix>,
+    /// See [`crate::InstanceReport::data_paths`].
+    pub data_paths: DataPaths,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
 }

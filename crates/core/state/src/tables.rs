@@ -50,8 +50,8 @@ use crate::tables::row::{RowReader, RowWriter};
 use crate::{
     Account, ApiToken, AuditEntry, Backlog, BackupTarget, CaRotation, Certificate, Clock, ClusterMeta, ConfigVersion, DataKey,
     Delivery, Deployment, Event, FormatRow, HistoryKey, ImageKey, IndexProgress, Instance, JoinToken, Leader, Member, Namespace,
-    Node, PastRequest, Problem, RefusalReason, Release, Secret, Silence, SlotHome, SlotKey, State, StoredImage, TimelineEntry,
-    Transfer, TrustRule, Usage, Volume, Webhook,
+    Node, PastRequest, Precedent, Problem, RefusalReason, Release, Secret, Silence, SlotHome, SlotKey, State, StoredImage,
+    TimelineEntry, Transfer, TrustRule, Usage, Volume, Webhook,
 };
 
 tables! {
@@ -93,6 +93,7 @@ tables! {
         31 Problem(key: String = Problem::key) => Arc<Problem>, problems: Map;
         32 Silence(target: String) => Arc<Silence>, silences: Map;
         33 Timeline(id: u64) => Arc<TimelineEntry>, timeline: Map, indexes(index_timeline, unindex_timeline);
+        34 Precedent(key: String = Precedent::key) => Arc<Precedent>, precedents: Map;
     }
 
     // These fields are not stored. `State::from_rows` builds them again.

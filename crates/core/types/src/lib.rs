@@ -34,6 +34,7 @@ pub use specification::backup::{BackupLocation, BackupMode, BackupOrigin, Backup
 pub use specification::canary::{CanaryPolicy, ErrorRate};
 pub use specification::check::{CheckSpec, Probe};
 pub use specification::container::{ContainerOptions, Device, Ulimit};
+pub use specification::data_paths::{DataPaths, ImageSettings};
 pub use specification::job::{Concurrency, IndexStatus, Overlap, Parallel, Schedule};
 pub use specification::lifecycle::{DependencySpec, Prerequisite, RestartOn};
 pub use specification::log_policy::LogPolicy;
@@ -43,6 +44,7 @@ pub use specification::parts::{
     Autoscale, CheckAction, CheckKind, Constraint, Dependency, DependencyCondition, EnvValue, HealthCheck, ImageConfig,
     Placement, Port, Protocol, PullPolicy, ResourceAmounts, Resources, RestartPolicy, Spread, UserConfig,
 };
+pub use specification::passwords::is_password_name;
 pub use specification::process::{ProcessOptions, signal};
 pub use specification::release::{OnReleaseFailure, ReleasePolicy, ReleaseStatus};
 pub use specification::security::{HostPaths, SecurityLevel, export_violation, security_violations};

@@ -242,6 +242,10 @@ impl Runtime for DockerRuntime {
         Ok(found.map(|container| anonymous::of_container(&self.containers.config, container)).unwrap_or_default())
     }
 
+    async fn image_settings(&self, instance: InstanceId) -> Result<ring_types::ImageSettings, RuntimeError> {
+        self.containers.image_settings(instance).await
+    }
+
     async fn delete_storage(&self, name: &str) -> Result<(), RuntimeError> {
         if !anonymous::is_anonymous(&self.containers.config, name) {
             return Ok(());

@@ -212,6 +212,11 @@ impl Runtime for VmRuntime {
         blocking(move || instances.keep_volumes(instance)).await
     }
 
+    async fn image_settings(&self, instance: InstanceId) -> Result<ring_types::ImageSettings, RuntimeError> {
+        let instances = Arc::clone(&self.instances);
+        blocking(move || instances.image_settings(instance)).await
+    }
+
     async fn delete_storage(&self, name: &str) -> Result<(), RuntimeError> {
         self.check_home().await?;
         let (storage, name) = (self.instances.storage(), name.to_owned());

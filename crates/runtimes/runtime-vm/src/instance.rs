@@ -14,7 +14,7 @@ use ring_runtime::{AnonymousVolumes, FoundInstance, Observed, RuntimeError, Runt
 use ring_runtime_host::storage::{Storage, anonymous_mounts};
 use ring_support::files::missing_ok;
 use ring_support::locks::Locks;
-use ring_types::{InstanceId, RuntimeKind};
+use ring_types::{ImageSettings, InstanceId, RuntimeKind};
 
 use crate::config::VmConfig;
 use crate::storage::shares::create_volume_dir;
@@ -98,6 +98,17 @@ impl Instances {
             volumes.insert(volume.destination.clone(), name);
         }
         Ok(volumes)
+    }
+
+    pub(crate) fn image_settings(&self, instance: InstanceId) -> io::Result<ImageSettings> {
+        Ok(match record::read::<InstanceRecord>(&self.dir(instance).record())?.map(|record| record.boot) {
+            Some(BootSource::Image(image)) => ImageSettings {
+                working_dir: image.working_dir,
+                environment: image.env,
+                volumes: image.volumes.unwrap_or_default(),
+            },
+            Some(BootSource::Disk(_)) | None => ImageSettings::default(),
+        })
     }
 
     /// Returns the root file systems of all instances.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use ring_types::{MountSpec, Name, Obstacle, StartFailure, VolumeDriver, VolumeId, VolumeKind};
+use ring_types::{DataPaths, ImageSettings, MountSpec, Name, Obstacle, StartFailure, VolumeDriver, VolumeId, VolumeKind};
 
 use crate::{RuntimeError, Workload};
 
@@ -17,6 +17,8 @@ pub struct ExistingData {
     pub slot_volumes: AnonymousVolumes,
     /// Destinations whose named volume or host folder was used before.
     pub used: BTreeSet<String>,
+    /// Where the last version has looked for its data.
+    pub paths: DataPaths,
     /// See [`ring_types::CopyMark::unknown_successor`].
     pub known_successors: Vec<VolumeId>,
     /// Name of this node, for messages.
@@ -43,6 +45,36 @@ impl Workload {
             |volume: &&MountSpec| Name::new(&volume.source).is_ok_and(|name| !self.stored_volume(name).dir(volumes).is_dir());
         let cause = || format!("its directory below {} was deleted, or its disk is not mounted", volumes.display());
         self.used_volumes().find(is_missing).map_or(Ok(()), |volume| Err(self.missing_volume(volume, &cause())))
+    }
+
+    /// Whether [`Self::check_data_paths`] can fail.
+    pub fn has_paths_to_check(&self) -> bool {
+        !self.data.paths.is_empty()
+            || (self.written_destinations().is_empty() && self.spec.volumes.iter().any(MountSpec::holds_data))
+    }
+
+    fn written_destinations(&self) -> Vec<String> {
+        self.data.used.iter().chain(self.data.slot_volumes.keys()).cloned().collect()
+    }
+
+    /// Fails if the program would start empty beside its files, or if its first start would not write to the mount for them.
+    pub fn check_data_paths(&self, image: &ImageSettings) -> Result<(), RuntimeError> {
+        let (spec, written, paths) = (&self.spec, self.written_destinations(), self.spec.data_paths(image));
+        let explain = |cause| {
+            format!(
+                "{cause}, so image '{}' would not find the data; keep the image and the settings that have written it, or make a \
+                 dump with those, and repeat the command with `--accept data-hidden:{}/{}`",
+                spec.image, spec.namespace, spec.name
+            )
+        };
+        let fault = if written.is_empty() {
+            spec.misplaced_mount(&paths)
+        } else {
+            spec.moved_data((&self.data.paths, &paths), &written).map(explain)
+        };
+        fault.map_or(Ok(()), |message| {
+            Err(RuntimeError::start(StartFailure::FileSystem, message).with_obstacle(Obstacle::DataMoved))
+        })
     }
 
     /// The error for one of [`Self::used_volumes`].

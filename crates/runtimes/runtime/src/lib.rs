@@ -32,7 +32,7 @@ use std::path::PathBuf;
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
-use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span, Timestamp};
+use ring_types::{ImageSettings, InstanceId, RuntimeKind, RuntimeReport, Span, Timestamp};
 
 pub use data::{AnonymousVolumes, ExistingData};
 pub use error::{RuntimeError, RuntimeErrorKind, names_full_disk};
@@ -166,6 +166,12 @@ pub trait Runtime: Send + Sync + 'static {
     async fn anonymous_volumes(&self, instance: InstanceId) -> Result<AnonymousVolumes, RuntimeError> {
         let _ = instance;
         Ok(AnonymousVolumes::new())
+    }
+
+    /// The settings of the image of a prepared instance in any state. Empty without an instance or an image.
+    async fn image_settings(&self, instance: InstanceId) -> Result<ImageSettings, RuntimeError> {
+        let _ = instance;
+        Ok(ImageSettings::default())
     }
 
     /// Like [`Self::remove`], but the storage that [`Self::anonymous_volumes`] has returned stays.

@@ -30,7 +30,7 @@ use crate::text::first_names;
 pub(crate) struct DeleteArgs {
     #[command(flatten)]
     manifests: ManifestArgs,
-    /// Also delete the anonymous volumes of the deployments; named volumes stay
+    /// Also delete the anonymous volumes of the deployments, and secrets that `ring secret create` has changed; named volumes stay
     #[arg(long)]
     delete_data: bool,
 }
@@ -99,8 +99,8 @@ pub(crate) async fn run(context: &Context, DeleteArgs { manifests: args, delete_
     for FullName { namespace, name } in deployments.iter().filter(|_| delete_data && failures.is_empty()) {
         delete_left_volumes(&client, namespace, name).await?;
     }
-    failures.extend(delete_named::<Config>(&client, &configs, is_project).await?);
-    failures.extend(delete_named::<Secret>(&client, &secrets, is_project).await?);
+    failures.extend(delete_named::<Config>(&client, &configs, is_project, |_| false).await?);
+    failures.extend(delete_named::<Secret>(&client, &secrets, is_project, |secret| secret.manual && !delete_data).await?);
     failures.extend(delete_namespaces(&client, &namespaces).await?);
     if has_volumes {
         print_note("named volumes keep their data; show them with: ring volume list");
@@ -201,7 +201,12 @@ async fn delete_group(client: &Client, names: &[FullName], existing: &[Deploymen
     Ok(failures)
 }
 
-async fn delete_named<T: Resource>(client: &Client, names: &[FullName], is_project: bool) -> Result<Vec<CliError>, CliError> {
+async fn delete_named<T: Resource>(
+    client: &Client,
+    names: &[FullName],
+    is_project: bool,
+    is_only_copy: impl Fn(&T) -> bool,
+) -> Result<Vec<CliError>, CliError> {
     if names.is_empty() {
         return Ok(Vec::new());
     }
@@ -210,6 +215,9 @@ async fn delete_named<T: Resource>(client: &Client, names: &[FullName], is_proje
     for name in names {
         let object = format!("{} {name}", T::NOUN);
         match existing.iter().find(|one| name.is(one.names().0, one.names().1)) {
+            Some(found) if is_only_copy(found) => {
+                print_note(&format!("{object} stays, because its value is not that of the manifest; --delete-data deletes it"));
+            }
             Some(found) => match client.delete::<T>(found.id(), false).await {
                 Err(ClientError::Problem(problem)) if problem.is(ErrorCode::ObjectConflict) => {
                     // The services of other profiles share the objects of a project.

@@ -186,8 +186,8 @@ fn stable_count(state: &State, version: &Deployment) -> u32 {
 
 fn has_fault(state: &State, version: &Deployment) -> bool {
     use Cause::{
-        Crashing, DataMissing, DependencyFailed, DependencyMissing, Exited, InvalidSchedule, NoCapacity, NoNode, NodeLost,
-        NodeUnreachable, ReferenceMissing, StartFailed, TooLarge, Unhealthy, UnknownUser, UploadConflict,
+        Crashing, DataMissing, DataMoved, DependencyFailed, DependencyMissing, Exited, InvalidSchedule, NoCapacity, NoNode,
+        NodeLost, NodeUnreachable, ReferenceMissing, StartFailed, TooLarge, Unhealthy, UnknownUser, UploadConflict,
     };
     let is_fault = matches!(
         version.verdict().cause,
@@ -206,6 +206,7 @@ fn has_fault(state: &State, version: &Deployment) -> bool {
                 | NodeLost
                 | InvalidSchedule
                 | DataMissing
+                | DataMoved
                 | UnknownUser
                 | UploadConflict
         )

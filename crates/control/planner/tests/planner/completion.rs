@@ -193,6 +193,7 @@ fn the_deadline_of_an_update_pauses_for_a_worker_that_has_to_complete() {
 fn only_a_permanent_start_failure_ends_an_update_before_its_deadline() {
     for (cause, obstacle, is_permanent) in [
         (StartFailure::FileSystem, Obstacle::UploadConflict, true),
+        (StartFailure::FileSystem, Obstacle::DataMoved, true),
         (StartFailure::Create, Obstacle::UnknownUser, true),
         (StartFailure::FileSystem, Obstacle::Other, false),
     ] {

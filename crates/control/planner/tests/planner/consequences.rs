@@ -21,6 +21,15 @@ fn of_update(old: Specification, new: Specification) -> String {
     names(&consequences(&before, &world.state))
 }
 
+/// The user deletes the worker, and applies the new version later.
+fn after_deletion(old: Specification, new: Specification) -> String {
+    let mut world = World::running(old, 2);
+    world.attempt(Command::DeleteDeployments { ids: vec![world.db()] }).unwrap();
+    world.run_for(10);
+    let command = apply(&mut world, new);
+    names(&world.state.consequences_of(command, world.now))
+}
+
 fn checked(command: Command, accepted: &str) -> Command {
     let (note, accepted) = (AuditContext::for_system("test", "", ""), Some(accepted.parse().unwrap()));
     Command::Audited(Box::new(AuditedCommand { note, command: Box::new(command), accepted }))
@@ -37,7 +46,15 @@ fn with_mount(mount: MountSpec) -> Specification {
 }
 
 fn with_password(value: &str) -> Specification {
-    Specification { environment: [("PASSWORD".to_owned(), EnvValue::Plain(value.to_owned()))].into(), ..gated("db", 2, "v1") }
+    with_variable("PASSWORD", value)
+}
+
+fn with_variable(name: &str, value: &str) -> Specification {
+    Specification { environment: [(name.to_owned(), EnvValue::Plain(value.to_owned()))].into(), ..gated("db", 2, "v1") }
+}
+
+fn with_command(line: &str) -> Specification {
+    Specification { command: line.split(' ').map(str::to_owned).collect(), ..gated("db", 2, "v1") }
 }
 
 fn with_route(host: &str, is_protected: bool) -> Specification {
@@ -58,10 +75,22 @@ fn an_ordinary_update_has_no_harmful_consequence() {
         (with_folder(1, "v1"), "downtime:ns/db"),
         (gated("db", 1, "volume1"), "downtime:ns/db"),
     ] {
-        assert_eq!(of_update(spec.clone(), newer(spec)), expected);
+        assert_eq!(of_update(spec.clone(), newer(spec.clone())), expected);
+        assert_eq!(after_deletion(spec.clone(), newer(spec)), "");
     }
     assert_eq!(of_update(single(&["data"]), single(&["data", "more"])), "downtime:ns/db");
-    assert_eq!(of_update(with_password("one"), gated("db", 2, "v1")), "");
+    assert_eq!(of_update(with_variable("SMTP_PASSWORD", "one"), gated("db", 2, "v1")), "");
+    assert_eq!(of_update(with_variable("ADMIN_PASSWORD", "one"), with_variable("ADMIN_PASSWORD_FILE", "/run/admin")), "");
+}
+
+#[test]
+fn a_deleted_worker_leaves_no_value_behind() {
+    let environment = with_password("hunter2").environment;
+    let mut world = World::running(Specification { environment, ..with_command("kv --requirepass hunter2 --token=hunter2") }, 2);
+    world.attempt(Command::DeleteDeployments { ids: vec![world.db()] }).unwrap();
+    world.run_for(10);
+    let rows = format!("{:?}", world.state.rows().collect::<Vec<_>>());
+    assert!(rows.contains("--requirepass") && !rows.contains("hunter2"), "{rows}");
 }
 
 #[test]
@@ -91,12 +120,92 @@ fn each_mistake_has_its_consequence() {
             with_mount(MountSpec { source: String::new(), upload, ..read_only }),
             "data-hidden:ns/db",
         ),
+        (with_command("redis-server --requirepass one"), with_command("redis-server"), "access-opened:ns/db"),
+        (with_variable("ADMIN_PASSWORD", "one"), gated("db", 2, "v1"), "access-opened:ns/db"),
         (with_password("one"), with_password(""), "value-emptied:ns/db"),
     ];
     for (old, new, expected) in mistakes {
-        let found = of_update(old, new);
-        assert_eq!(found.split(' ').next(), Some(expected), "{found}");
+        for found in [of_update(old.clone(), new.clone()), after_deletion(old, new)] {
+            assert_eq!(found.split(' ').next(), Some(expected), "{found}");
+        }
     }
+}
+
+/// Each route is `HOST/PATH`, followed by `!` if it has a rule.
+fn with_routes(routes: &str) -> Specification {
+    let route = |text: &str| {
+        let (host, path) = text.trim_end_matches('!').split_once('/').unwrap();
+        RouteDefinition { path: format!("/{path}"), ..with_route(host, text.ends_with('!')).routes.remove(0) }
+    };
+    Specification { routes: routes.split_whitespace().map(route).collect(), ..gated("db", 2, "v1") }
+}
+
+#[test]
+fn a_new_route_may_not_bypass_the_rule_of_its_pages() {
+    for (old, added, is_opened) in [
+        ("a.test/!", "a.test/admin", true),
+        ("a.test/!", "b.test/", true),
+        ("a.test/ a.test/admin!", "b.test/", true),
+        ("a.test/ a.test/admin!", "a.test/admin/users", true),
+        ("a.test/!", "b.test/!", false),
+        ("a.test/ a.test/admin!", "b.test/ b.test/admin!", false),
+        ("a.test/ a.test/admin!", "a.test/shop", false),
+        ("a.test/admin!", "a.test/", false),
+        ("a.test/ admin.test/!", "b.test/", false),
+    ] {
+        let found = of_update(with_routes(old), with_routes(&format!("{old} {added}")));
+        assert_eq!(found, if is_opened { "access-opened:ns/db" } else { "" }, "{old} with {added}");
+    }
+}
+
+#[test]
+fn a_route_that_returns_needs_its_former_rule() {
+    for deletes_worker in [false, true] {
+        let mut world = World::running(with_routes("a.test/!"), 2);
+        let removal = if deletes_worker {
+            Command::DeleteDeployments { ids: vec![world.db()] }
+        } else {
+            apply(&mut world, with_routes(""))
+        };
+        world.attempt(checked(removal, "")).unwrap();
+        world.run_for(60);
+        let on_host = Specification { network: NetworkMode::Host, ..with_routes("") };
+        for bypass in [with_routes("b.test/"), with_routes("a.test/admin"), on_host] {
+            let command = apply(&mut world, bypass);
+            assert_refused(world.attempt(checked(command, "")), "access-opened:ns/db");
+        }
+        let open = apply(&mut world, with_routes("a.test/"));
+        assert_refused(world.attempt(checked(open.clone(), "")), "access-opened:ns/db");
+        world.attempt(checked(open, "access-opened")).unwrap();
+        world.run_for(60);
+        // The route is public now, so its next return needs no flag.
+        for routes in ["", "a.test/"] {
+            let command = apply(&mut world, with_routes(routes));
+            world.attempt(checked(command, "")).unwrap();
+            world.run_for(60);
+        }
+    }
+}
+
+#[test]
+fn a_setting_may_not_lead_a_program_away_from_its_data() {
+    let with_path = |path: &str| {
+        let spec = single(&["data"]);
+        let path = EnvValue::Plain(format!("{}{path}", spec.volumes[0].destination));
+        Specification { environment: [("PGDATA".to_owned(), path)].into(), ..spec }
+    };
+    assert_eq!(of_update(single(&["data"]), with_path("")), "downtime:ns/db");
+    assert_eq!(of_update(with_path("/a"), with_path("/b")), "data-hidden:ns/db downtime:ns/db");
+    let mut world = World::running(single(&["data"]), 2);
+    world.attempt(Command::DeleteDeployments { ids: vec![world.db()] }).unwrap();
+    world.run_for(10);
+    let moved = apply(&mut world, with_path("/a"));
+    assert_refused(world.attempt(checked(moved.clone(), "")), "data-hidden:ns/db");
+    world.attempt(checked(moved, "data-hidden:ns/db")).unwrap();
+    assert_eq!(world.state.required_data_paths(&world.deployment(world.db())), None);
+    world.run_for(30);
+    let next = apply(&mut world, Specification { image: "v2".into(), ..with_path("/a") });
+    world.attempt(checked(next, "")).unwrap();
 }
 
 #[test]
@@ -150,12 +259,19 @@ fn the_anonymous_volumes_of_a_deleted_worker_stay_until_a_user_names_them() {
 }
 
 #[test]
-fn a_failed_update_does_not_return_to_a_volume_that_it_has_left() {
-    let mut world = World::running(single(&["data"]), 2);
-    let moved = MountSpec { source: "copy".into(), ..mount(VolumeKind::Volume, "data") };
-    world.deploy(Specification { image: "v2-broken".into(), ..with_mount(moved) }).unwrap();
-    world.run_for(90);
-    assert_eq!(world.deployment(world.db()).spec.volumes[0].source, "copy");
+fn a_failed_update_does_not_return_to_data_that_it_has_left() {
+    let at_image_volume = MountSpec { destination: "/var/lib/db".into(), ..mount(VolumeKind::Volume, "data") };
+    for (old, replaced) in [
+        (single(&["data"]), mount(VolumeKind::Volume, "data")),
+        (with_folder(1, "v1"), MountSpec { kind: VolumeKind::Volume, ..with_folder(1, "v1").volumes.remove(0) }),
+        (gated("db", 1, "volume1"), at_image_volume),
+    ] {
+        let mut world = World::running(old, 2);
+        let moved = MountSpec { source: "copy".into(), ..replaced };
+        world.deploy(Specification { image: "v2-broken".into(), ..with_mount(moved) }).unwrap();
+        world.run_for(90);
+        assert_eq!(world.deployment(world.db()).spec.image, "v2-broken");
+    }
 }
 
 #[test]

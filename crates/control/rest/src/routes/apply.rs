@@ -50,7 +50,6 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 struct Flags<'a> {
     force: bool,
     rerun: bool,
-    confirms_retention: bool,
     /// Labels of the manifest.
     repeat: &'a [String],
     foresight: &'a Foresight,
@@ -100,10 +99,9 @@ async fn apply_deployments(
     route_secrets::check_manifest(&app.secret, &manifest, &with_values)?;
     // A client plans before it builds and uploads.
     images::check(&manifest, &view.state, |reference| !dry_run || reference.digest.is_none())?;
-    let confirms_retention = caller.require(Verb::Write, Resource::Volumes).is_ok();
     let foresight =
         Foresight::gather(&app, &caller, &view.state, &mut manifest, (&query::values(&query, "unset"), &values)).await;
-    let flags = Flags { force, rerun, confirms_retention, repeat: &repeat, foresight: &foresight };
+    let flags = Flags { force, rerun, repeat: &repeat, foresight: &foresight };
     let is_partial = release.as_ref().is_some_and(|release| release.partial);
     let hide_omitted = |applied| release::without_omitted(applied, is_partial);
     let build =
@@ -131,7 +129,7 @@ async fn apply_deployments(
         other => return Err(ApiError::internal(format!("unexpected reply to an apply command: {other:?}"))),
     };
     let mut details = ApplyReply { consequences, ..reply(&manifest, outcomes, &with_values, done.revision.0) };
-    details.secrets = secrets::results(&view.state, &values);
+    details.secrets = secrets::results(&values);
     details.reruns = rerun.then(|| repeated_jobs(&manifest, outcomes, &view.state));
     if reply_needs_new_state(&manifest, &view.state) {
         let after = app.wait_applied(&done).await?;
@@ -272,7 +270,7 @@ fn deployments(
     (key, state): (&SecretKey, &State),
     request: &RequestContext,
     manifest: &Manifest,
-    Flags { rerun, repeat, confirms_retention, foresight, .. }: Flags<'_>,
+    Flags { rerun, repeat, foresight, .. }: Flags<'_>,
 ) -> Result<Vec<ApplyDeployment>> {
     let one = |(i, entry): (usize, &DeploymentEntry)| {
         let password =
@@ -283,7 +281,6 @@ fn deployments(
             rerun: rerun && entry.spec.kind == Kind::Job,
             repeat: repeat.contains(&entry.label),
             folder_nodes: foresight.folder_nodes[i].clone(),
-            confirms_retention: confirms_retention && entry.spec.volumes.iter().any(|mount| mount.backup.is_some()),
             ..ApplyDeployment::new(DeploymentId(request.derive_id(&format!("deployment/{i}")).0), Arc::new(entry.spec.clone()))
         })
     };

@@ -5,7 +5,7 @@ use ring_api::query;
 use ring_ca::{ids, secrets};
 use ring_state::{AuditObject, Command, Secret, State};
 use ring_store::Committed;
-use ring_types::{Name, Rule, SecretId};
+use ring_types::{Consequence, ConsequenceKind, Name, Rule, SecretId};
 
 use super::resource::{Change, Served};
 use super::resource_openapi::Descriptions;
@@ -38,6 +38,7 @@ impl Served for model::Secret {
             created_at: Some(secret.created_at),
             updated_at: Some(secret.updated_at),
             version: secret.version.0,
+            manual: secret.history.is_rotated,
         }
     }
 
@@ -47,9 +48,10 @@ impl Served for model::Secret {
         if let Some(done) = keep_equal(change, &namespace, &name, &value).await? {
             return Ok(done);
         }
+        let known = change.state.secret_named(&namespace, &name);
+        change.request.check(&change.state, known.and_then(|old| emptied(old, &value)).as_slice())?;
         // The encryption authenticates the id, so a new value needs the id of the existing secret.
-        let known = change.state.secret_named(&namespace, &name).map(|secret| secret.id);
-        let id = known.unwrap_or_else(|| SecretId(ids::derive(change.request.0, "secret")));
+        let id = known.map_or_else(|| SecretId(ids::derive(change.request.0, "secret")), |secret| secret.id);
         let build = |state: &State| {
             let (key, sealed) = secrets::seal(&change.app.secret, state, id, &value)?;
             Ok(Command::PutSecret { id, namespace: namespace.clone(), name: name.clone(), sealed, key, create: false })
@@ -60,6 +62,14 @@ impl Served for model::Secret {
     async fn delete(change: &Change, id: SecretId, query: &str) -> Result<Committed> {
         change.commit(Command::DeleteSecret { id, force: query::flag(query, "force")? }).await
     }
+}
+
+/// A blank value is what a missing variable or file of a script leaves.
+pub(super) fn emptied(old: &ring_state::Secret, value: &[u8]) -> Option<Consequence> {
+    let name = format!("{}/{}", old.namespace, old.name);
+    let describe =
+        || Consequence::new(ConsequenceKind::ValueEmptied, name, "the secret would become empty", "fill its file or variable");
+    value.trim_ascii().is_empty().then(describe)
 }
 
 pub(super) fn check_value(state: &State, (namespace, name): (&Name, &Name), value: &[u8]) -> Result<()> {

@@ -29,6 +29,9 @@ pub struct Secret {
     /// Revision of the last change.
     #[serde(default)]
     pub version: u64,
+    /// The value comes from a request of its own, such as `ring secret create`, and not from a manifest.
+    #[serde(default)]
+    pub manual: bool,
 }
 
 /// The progress of a data key rotation. Data keys encrypt secrets and registry passwords.

@@ -249,7 +249,4 @@ pub struct AppliedSecret {
     pub name: String,
     /// The secret is new, or its current value is another one.
     pub changed: bool,
-    /// Effects that the caller may not expect.
-    #[serde(flatten)]
-    pub warnings: super::Warnings,
 }

@@ -114,4 +114,6 @@ pub enum Cause {
     UploadConflict,
     /// A node downloads the image. The message has the progress.
     Pulling,
+    /// The image would look for the data at another path.
+    DataMoved,
 }

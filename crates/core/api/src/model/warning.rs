@@ -36,8 +36,6 @@ pub enum WarningKind {
     Image,
     /// The update has a canary, is cancelled, or is not complete.
     Update,
-    /// The request replaces the value of a secret that a user has set.
-    ReplacedSecret,
     /// A rollback does not restore a part of the release.
     NotRestored,
     /// The caller may not read a part of the result.

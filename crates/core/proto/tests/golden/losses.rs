@@ -2,10 +2,26 @@
 
 use std::sync::Arc;
 
-use ring_state::{ApplyDeployment, AuditedCommand, Command, TransferCommand, TransferWork};
-use ring_types::{BackupMode, BackupOrigin, BackupPolicy, Specification, TransferId};
+use ring_state::{ApplyDeployment, AuditedCommand, Command, Precedent, Row, TransferCommand, TransferWork};
+use ring_types::ingress::RouteDefinition;
+use ring_types::{BackupMode, BackupOrigin, BackupPolicy, Revision, Specification, Timestamp, TransferId};
 
 use crate::{DEPLOYMENT, NODE, VOLUME, check_wire, name, object, spec};
+
+pub(crate) fn precedent() -> Row {
+    let (data_paths, guarded_routes) = ([("PGDATA".to_owned(), "/data".to_owned())].into(), vec![RouteDefinition::default()]);
+    let (namespace, updated_at, version) = (name("shop"), Timestamp(1), Revision(2));
+    Row::Precedent(Arc::new(Precedent {
+        namespace,
+        name: name("db"),
+        has_data: true,
+        data_paths,
+        guarded_routes,
+        deleted: None,
+        updated_at,
+        version,
+    }))
+}
 
 #[test]
 fn accepted_losses_and_the_places_of_data_keep_their_bytes() {

@@ -30,6 +30,7 @@ pub(crate) fn examples() -> Vec<Row> {
         crate::transfer::rows(),
         vec![crate::image::row(), crate::trust::row()],
         crate::problem::rows(),
+        vec![crate::losses::precedent()],
     ]
     .concat()
 }
@@ -264,6 +265,7 @@ pub(crate) fn deployment() -> Deployment {
         untested: false,
         skipped: None,
         host_suffixes: Default::default(),
+        data_paths: BTreeMap::new(),
     }
 }
 

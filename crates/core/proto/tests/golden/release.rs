@@ -128,6 +128,7 @@ pub(crate) fn rows() -> Vec<Row> {
 pub(crate) fn member() -> Row {
     let membership = Membership {
         folder_nodes: Vec::new(),
+        moves_data: false,
         release: Some(name("store")),
         configs: pinned(2),
         skipped_dependencies: vec!["migrate".to_owned()],

@@ -119,8 +119,7 @@ impl Tx<'_> {
         for mount in request.spec.volumes.iter().filter(|mount| mount.backup.is_some()) {
             for volume in self.state.volumes_in(namespace).filter(|one| mount.names(&one.name)).cloned().collect::<Vec<_>>() {
                 // Retention counts only the backups of the current data, and an unused volume has none.
-                let is_confirmed = request.confirms_retention || !volume.used;
-                self.follow_retention(&volume, mount.backup.as_deref(), is_confirmed);
+                self.follow_retention(&volume, mount.backup.as_deref(), !volume.used);
             }
         }
     }

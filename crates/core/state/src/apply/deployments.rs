@@ -207,8 +207,9 @@ impl Tx<'_> {
         let base = rollout_parent.as_ref().unwrap_or(current).clone();
         let strategy = self.select_strategy(current, &base, request, pace).filter(|_| !self.has_only_waited(&base));
         // A failed update returns by itself, and the writes since the exchange of a volume would then vanish.
-        let strategy = strategy.filter(|_| !self.state.exchanges_volume(&base.spec, &request.spec));
+        let strategy = strategy.filter(|_| !self.state.exchanges_volume(&base, &request.spec));
         self.clear_failed_updates(&request.spec);
+        self.record_precedent(&base);
         let outcome = if let Some(strategy) = strategy {
             if rollout_parent.is_some() {
                 self.mark_deleting(current, &format!("its rolling update is replaced by {}", request.id));
@@ -324,8 +325,10 @@ impl Tx<'_> {
             untested,
             skipped,
             host_suffixes: before.map(|before| before.host_suffixes.clone()).unwrap_or_default(),
+            data_paths: BTreeMap::new(),
             version: self.revision,
         };
+        self.supersede_precedent(&request.spec);
         self.emit_status(&deployment, None);
         self.put(Row::Deployment(Arc::new(deployment)));
         let message = format!("{} '{}/{}' created", request.spec.kind, request.spec.namespace, request.spec.name);
@@ -378,6 +381,7 @@ impl Tx<'_> {
         // For users, an update that replaces all instances together is one deployment. So the old version must not return.
         let is_one_step = deployment.is_rolling_out() && deployment.has_strategy(Strategy::AtOnce);
         let before = self.state.parent_of(&deployment).filter(|_| is_one_step).map(|parent| parent.id);
+        let has_served = self.state.serving_count(&deployment) > 0;
         self.note_last_volumes(&deployment);
         self.mark_deleting(&deployment, reason);
         if deployment.schedule.is_some() {
@@ -385,6 +389,14 @@ impl Tx<'_> {
         }
         if let Some(before) = before.and_then(|id| self.state.deployment(id)).filter(|d| !d.deleting).cloned() {
             self.mark_deleting(&before, reason);
+        }
+        // The deletion of one version of an update leaves the other.
+        let spec = &deployment.spec;
+        if !deployment.has_failed_rollout() && self.state.deployment_named(&spec.namespace, &spec.name).is_none() {
+            self.record_deleted_worker(&Deployment {
+                untested: deployment.untested && !has_served,
+                ..Deployment::clone(&deployment)
+            });
         }
     }
 

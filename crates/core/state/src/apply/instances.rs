@@ -58,6 +58,7 @@ impl Tx<'_> {
     }
 
     fn apply_report(&mut self, before: &Arc<Instance>, report: &InstanceReport) {
+        self.record_data_paths(before.deployment, &report.data_paths);
         let mut after = Instance::clone(before);
         after.state = report.state;
         if let Some(address) = &report.address {

@@ -53,6 +53,7 @@ impl Tx<'_> {
         }
         self.forget_timeline_of(name);
         self.delete_left_volumes_in(name);
+        self.delete_precedents_in(name);
         self.delete(RowKey::Namespace(name.clone()));
         Ok(Reply::Done)
     }

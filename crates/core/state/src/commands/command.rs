@@ -419,8 +419,6 @@ pub struct ApplyDeployment {
     pub rerun: bool,
     /// A new record replaces an unchanged one in any state, and resolves its tag again.
     pub repeat: bool,
-    /// The author may delete backups, so a shorter retention applies at once.
-    pub confirms_retention: bool,
     /// The version whose image, files and values of secrets a one-off job gets.
     pub source: Option<DeploymentId>,
     /// See [`crate::Membership::folder_nodes`]. Empty keeps those of a predecessor with the same folders.
@@ -437,7 +435,6 @@ impl ApplyDeployment {
             volumes: BTreeMap::new(),
             rerun: false,
             repeat: false,
-            confirms_retention: false,
             source: None,
             folder_nodes: Vec::new(),
         }

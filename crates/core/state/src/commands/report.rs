@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use ring_types::{ExitOutcome, ExitStatus, Health, InstanceId, InstanceState, Interruption, Obstacle, PullProgress, Timestamp};
+use ring_types::{
+    DataPaths, ExitOutcome, ExitStatus, Health, InstanceId, InstanceState, Interruption, Obstacle, PullProgress, Timestamp,
+};
 
 /// The observed state of one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +38,8 @@ pub struct InstanceReport {
     pub memory_kills: u32,
     /// No registry is known to have `image_digest`.
     pub local_image: bool,
+    /// Where a running worker with data looks for its files. Its image can have these settings too, and only the node knows that.
+    pub data_paths: DataPaths,
 }
 
 impl InstanceReport {
@@ -59,6 +63,7 @@ impl InstanceReport {
             interruption: None,
             memory_kills: 0,
             local_image: false,
+            data_paths: DataPaths::new(),
         }
     }
 

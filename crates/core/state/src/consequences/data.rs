@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use ring_types::ConsequenceKind::{DataDeleted, DataHidden, Downtime, StartsEmpty};
-use ring_types::{Consequence, Kind, MountSpec, Permission, Specification, TransferKind, VolumeDriver, VolumeKind};
+use ring_types::{
+    Consequence, ImageSettings, Kind, MountSpec, Permission, Specification, TransferKind, VolumeDriver, VolumeKind,
+};
 
 use super::succession::Succession;
 use crate::commands::refusal::{full_name, name_of};
@@ -125,6 +127,26 @@ pub(super) fn of_left_volumes(before: &State, new: &Deployment) -> Vec<Consequen
         )
     };
     paths.filter(|path| is_covered(spec, path)).map(describe).collect()
+}
+
+/// A variable or an option leads the program away from its data. The node checks the settings of the image.
+pub(super) fn of_paths(after: &State, new: &Deployment) -> Option<Consequence> {
+    let (spec, required) = (&new.spec, after.required_data_paths(new)?);
+    // A removed setting gets the default of the image, which can be the same path.
+    let expected = required.clone().into_iter().chain(spec.data_paths(&ImageSettings::default())).collect();
+    let cause = spec.moved_data((required, &expected), &after.written_destinations(new, 0))?;
+    let safe_way = "keep the former setting, or make a dump now and load it afterwards";
+    Some(Consequence::new(DataHidden, name_of(spec), format!("{cause}, so the program would not find its data"), safe_way))
+}
+
+/// The runs of a schedule end with it.
+pub(super) fn of_runs(step: &Succession<'_>) -> Option<Consequence> {
+    let spec = &step.old.spec;
+    let has_runs = || step.before.runs_of(&spec.namespace, &spec.name).any(|run| !run.deleting);
+    (spec.schedule.is_some() && step.new.spec.schedule.is_none() && has_runs()).then(|| {
+        let loss = "without its schedule, all its runs would be interrupted and deleted".to_owned();
+        step.consequence(DataDeleted, loss, "keep the schedule, and use `ring schedule suspend`")
+    })
 }
 
 /// The slots that give up their anonymous volumes or host folders. The removal of a node has its own consequence.

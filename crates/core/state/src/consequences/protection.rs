@@ -1,84 +1,19 @@
-//! Rules of access, backups and values that a change removes.
+//! Backups, values and files that a change removes.
 
-use std::path::Path;
-
-use ring_types::ConsequenceKind::{AccessOpened, BackupRemoved, FileOmitted, ValueEmptied};
-use ring_types::ingress::{RouteDefinition, RouteProtocol};
-use ring_types::{Consequence, EnvValue, MountSpec, NetworkMode, Specification};
+use ring_types::ConsequenceKind::{BackupRemoved, FileOmitted, ValueEmptied};
+use ring_types::{Consequence, EnvValue, MountSpec, Specification};
 
 use super::succession::Succession;
-use crate::commands::refusal::{full_name, name_of};
-use crate::ingress::routes_of;
-use crate::{Deployment, Release, State};
-
-/// The routes whose requests lose a rule of access. Another deployment of the same request can take a route.
-pub(super) fn of_routes(step: &Succession<'_>, old: &Specification, versions: &[&Deployment]) -> Vec<Consequence> {
-    let mut found = Vec::new();
-    for route in old.routes.iter().filter(|route| route.rules.access_rules().next().is_some()) {
-        for (owner, heir) in heirs(route, old, &step.new.spec, versions).into_iter().filter(|(_, heir)| heir.redirect.is_none()) {
-            for rule in route.rules.access_rules().filter(|rule| heir.rules.access_rules().all(|kept| kept != *rule)) {
-                let loss = format!("the route {} would lose its rule {rule}, and so admit more clients", route.key());
-                found.push(Consequence::new(
-                    AccessOpened,
-                    name_of(owner),
-                    loss,
-                    format!("write {rule} in the route {}", heir.key()),
-                ));
-            }
-        }
-    }
-    found
-}
-
-/// The routes that lead to the same pages afterwards: the one with the same key, or else those that replace it.
-fn heirs<'a>(
-    route: &RouteDefinition,
-    old: &Specification,
-    new: &'a Specification,
-    versions: &[&'a Deployment],
-) -> Vec<(&'a Specification, RouteDefinition)> {
-    let with_routes = |spec: &'a Specification| routes_of(spec).map(move |route| (spec, route));
-    let mut all = versions.iter().flat_map(|version| with_routes(&version.spec));
-    if let Some(same) = all.find(|(_, other)| other.key() == route.key()) {
-        return vec![same];
-    }
-    let covers = |other: &RouteDefinition| other.host == route.host && Path::new(&route.path).starts_with(&other.path);
-    let is_added = |other: &RouteDefinition| routes_of(old).all(|known| known.key() != other.key());
-    with_routes(new).filter(|(_, other)| other.port == route.port && (covers(other) || is_added(other))).collect()
-}
+use crate::commands::refusal::full_name;
+use crate::{Release, State};
 
 pub(super) fn of_settings(step: &Succession<'_>, old: &Specification) -> Vec<Consequence> {
-    let ports = opened_ports(step, old).into_iter();
     let backups = old.volumes.iter().filter_map(|mount| removed_backup(step, mount));
     let values = emptied_values(old, &step.new.spec).into_iter().map(|field| {
         let safe_way = "set its variable, or remove the entry if the program needs none";
         step.consequence(ValueEmptied, format!("{field} has a value, and would become empty"), safe_way)
     });
-    ports.chain(backups).chain(values).collect()
-}
-
-/// A port of the program that only a loopback address or routes with rules have led to, and that all clients now reach.
-fn opened_ports(step: &Succession<'_>, old: &Specification) -> Vec<Consequence> {
-    let local = old.ports.iter().filter(|port| !port.is_public()).map(|port| port.target);
-    let guarded = old.routes.iter().filter(|route| route.rules.access_rules().next().is_some()).map(|route| route.port);
-    let describe = |port: u16| {
-        let way = open_way(&step.new.spec, port).filter(|_| open_way(old, port).is_none())?;
-        let loss = format!("its port {port} admits only some clients, and {way} would admit all");
-        Some(step.consequence(AccessOpened, loss, "use 127.0.0.1 as the address of a published port, and allow in a route"))
-    };
-    local.chain(guarded).filter_map(describe).collect()
-}
-
-/// The way on which any client reaches all of a port. An HTTP route leads only to the pages of one host.
-fn open_way(spec: &Specification, port: u16) -> Option<String> {
-    if spec.network == NetworkMode::Host {
-        return Some("the network of the host".to_owned());
-    }
-    if let Some(public) = spec.ports.iter().find(|other| other.target == port && other.is_public()) {
-        return Some(format!("the published port {}", public.published));
-    }
-    let is_open = |route: &&RouteDefinition| route.protocol == RouteProtocol::Tcp && route.rules.access_rules().next().is_none();
-    spec.routes.iter().filter(is_open).find(|route| route.port == port).map(|route| format!("the route {}", route.key()))
+    backups.chain(values).collect()
 }
 
 /// A volume that loses its mount is hidden, and `backup: none` names the loss.
@@ -93,7 +28,8 @@ fn removed_backup(step: &Succession<'_>, mount: &MountSpec) -> Option<Consequenc
         return None;
     }
     let users = step.after.volume_mounts(namespace, &name).filter(|user| user.is_current());
-    // The old version of an update still has the policy.
+    // The old version of an update still has the policy, and so has a renamed worker until its deletion.
+    let users = users.filter(|user| !step.is_rename() || user.deployment.id != step.old.id);
     let mounts: Vec<_> = users.filter(|user| step.after.child_of(user.deployment).is_none()).map(|user| user.mount).collect();
     let is_settled = |other: &&MountSpec| other.no_backup || is_scheduled(other);
     (!mounts.is_empty() && !mounts.iter().any(is_settled)).then(|| {

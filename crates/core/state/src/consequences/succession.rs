@@ -36,7 +36,7 @@ impl Succession<'_> {
 }
 
 /// The instances of a crashing version are forgotten, so its restarts count too.
-fn has_run(state: &State, version: &Deployment) -> bool {
+pub(crate) fn has_run(state: &State, version: &Deployment) -> bool {
     !version.untested || version.restart_count > 0 || state.instances_of(version.id).any(|instance| instance.may_have_run())
 }
 
@@ -60,6 +60,13 @@ pub(super) fn successions<'a>(before: &'a State, after: &'a State, versions: &[&
         (old.spec.kind == Kind::Worker || old.schedule.is_some()).then_some(Succession { before, after, old, new })
     };
     versions.iter().filter_map(pair).collect()
+}
+
+/// A stand-in for the deleted worker whose name a new worker takes.
+pub(super) fn deleted_predecessor(before: &State, new: &Deployment) -> Option<Deployment> {
+    let spec =
+        before.precedent(&new.spec.namespace, &new.spec.name)?.deleted.clone().filter(|_| new.spec.kind == Kind::Worker)?;
+    Some(Deployment { spec, untested: false, previous: None, ..new.clone() })
 }
 
 /// A worker that leaves the release at the moment at which the same program joins it.

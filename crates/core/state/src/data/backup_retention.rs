@@ -1,5 +1,5 @@
-//! The retention that is in effect for a volume. A manifest alone shortens it only after a week, because a token that may deploy
-//! must not be able to delete backups.
+//! The retention that is in effect for a volume. A manifest shortens it only after a week, because neither a typo nor a token
+//! that may deploy must delete backups.
 
 use ring_types::{BackupPolicy, Retention, Span, Timestamp};
 

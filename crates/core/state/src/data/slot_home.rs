@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, Kind, Name, NodeId, Revision, Specification, Timestamp, VolumeDriver};
+use ring_types::{DeploymentId, Kind, MountSpec, Name, NodeId, Permission, Revision, Specification, Timestamp, VolumeDriver};
 
 use crate::{Deployment, Node, State, Volume};
 
@@ -121,15 +121,29 @@ impl State {
         home.has_anonymous_data() && !self.has_worker(&home.namespace, &home.name)
     }
 
-    /// The new version mounts another named volume at a path at which the old one has written.
-    pub(crate) fn exchanges_volume(&self, old: &Specification, new: &Specification) -> bool {
-        let mut written =
-            self.slot_mounts(old, 0).filter(|(mount, volume)| mount.holds_data() && volume.is_some_and(|one| one.used));
-        written.any(|(mount, _)| {
-            new.volumes
-                .iter()
-                .any(|other| other.holds_data() && other.destination == mount.destination && !other.is_same_place(mount))
-        })
+    /// The new version mounts other data at a path at which the old one has written.
+    pub(crate) fn exchanges_volume(&self, old: &Deployment, new: &Specification) -> bool {
+        let written = self.written_destinations(old, 0);
+        let is_new = |mount: &&MountSpec| mount.holds_data() && !old.spec.volumes.iter().any(|own| own.is_same_place(mount));
+        let was_writable = |path: &String| {
+            old.spec.volumes.iter().all(|own| own.destination != *path || own.permission == Permission::ReadWrite)
+        };
+        new.volumes.iter().filter(is_new).any(|mount| written.contains(&mount.destination) && was_writable(&mount.destination))
+    }
+
+    /// The destinations of the named volumes and host folders that earlier instances of a slot have used.
+    pub fn used_destinations(&self, deployment: &Deployment, slot: u32) -> Vec<String> {
+        let volumes = self.slot_mounts(&deployment.spec, slot).filter(|(_, volume)| volume.is_some_and(|volume| volume.used));
+        let home = self.folder_home(deployment, slot).filter(|home| home.used);
+        let folders =
+            deployment.spec.data_folders().filter(|mount| home.is_some_and(|home| home.folders.contains(&mount.source)));
+        volumes.map(|(mount, _)| mount).chain(folders).map(|mount| mount.destination.clone()).collect()
+    }
+
+    /// [`Self::used_destinations`] and those of the anonymous volumes.
+    pub(crate) fn written_destinations(&self, deployment: &Deployment, slot: u32) -> Vec<String> {
+        let anonymous = self.volume_home(deployment, slot).into_iter().flat_map(|home| home.volumes.keys().cloned());
+        self.used_destinations(deployment, slot).into_iter().chain(anonymous).collect()
     }
 
     /// The nodes outside of which a version would not find its host folders. Empty if any node will do.

@@ -138,4 +138,6 @@ pub struct Membership {
     pub waited_until: Option<Timestamp>,
     /// The only nodes that had the [placing folders](Specification::placing_folders) at the apply. Empty if all or none had them.
     pub folder_nodes: Vec<NodeId>,
+    /// A user has accepted that this version looks for its data at other paths than the last one.
+    pub moves_data: bool,
 }

@@ -65,12 +65,13 @@ pub enum Cause {
     UnknownUser,
     UploadConflict,
     Pulling,
+    DataMoved,
 }
 
 impl Cause {
     /// ring repeats the start, but only a user can make it succeed.
     pub const fn is_permanent_start_failure(self) -> bool {
-        matches!(self, Self::UnknownUser | Self::UploadConflict)
+        matches!(self, Self::UnknownUser | Self::UploadConflict | Self::DataMoved)
     }
 }
 

@@ -126,13 +126,15 @@ impl Accepted {
         }
     }
 
+    /// Whether the request names this loss, or its kind.
+    pub fn contains(&self, loss: &LossName) -> bool {
+        let full = loss.to_string();
+        self.names.iter().any(|name| *name == full || name == loss.kind.as_str())
+    }
+
     /// The harmful consequences that the request does not name.
     pub fn refused(&self, all: &[Consequence]) -> Vec<Consequence> {
-        let is_named = |one: &Consequence| {
-            let full = one.name().to_string();
-            self.names.iter().any(|name| *name == full || name == one.kind.as_str())
-        };
-        all.iter().filter(|one| one.harmful && !is_named(one)).cloned().collect()
+        all.iter().filter(|one| one.harmful && !self.contains(&one.name())).cloned().collect()
     }
 }
 

@@ -12,6 +12,8 @@ pub enum Obstacle {
     UnknownUser,
     /// An upload would overwrite or delete files that an instance has changed.
     UploadConflict,
+    /// The version would look for its data at another path.
+    DataMoved,
     /// A later attempt can succeed.
     #[default]
     #[serde(other)]
@@ -21,7 +23,7 @@ pub enum Obstacle {
 impl Obstacle {
     /// Each further start of this version would fail in the same way.
     pub const fn is_permanent(self) -> bool {
-        matches!(self, Self::UnknownUser | Self::UploadConflict)
+        matches!(self, Self::UnknownUser | Self::UploadConflict | Self::DataMoved)
     }
 }
 

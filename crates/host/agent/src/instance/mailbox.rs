@@ -32,6 +32,8 @@ pub(crate) struct Grant {
     pub(crate) slot_volumes: AnonymousVolumes,
     /// Destinations whose named volume or host folder must exist.
     pub(crate) used_data: BTreeSet<String>,
+    /// Where the last version has looked for its data.
+    pub(crate) data_paths: ring_types::DataPaths,
     pub(crate) known_successors: Vec<VolumeId>,
     pub(crate) images: StoredImages,
     /// The references of the uploads that other deployments of the namespace merge into volumes.

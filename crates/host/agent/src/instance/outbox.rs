@@ -128,6 +128,7 @@ fn merge_earlier(report: &mut InstanceReport, earlier: InstanceReport) {
         interruption,
         memory_kills,
         local_image,
+        data_paths,
     } = earlier;
     report.state = report.state.max(state);
     report.address = report.address.take().or(address);
@@ -142,6 +143,9 @@ fn merge_earlier(report: &mut InstanceReport, earlier: InstanceReport) {
     report.process_ended |= process_ended && report.state == InstanceState::Running;
     if report.volumes.is_empty() {
         report.volumes = volumes;
+    }
+    if report.data_paths.is_empty() {
+        report.data_paths = data_paths;
     }
 }
 

@@ -122,6 +122,7 @@ pub(super) fn claim_answer(result: wire::ClaimResult) -> ClaimAnswer {
             images,
             other_uploads: result.other_uploads.into_iter().collect(),
             slot_volumes: result.slot_volumes,
+            data_paths: result.data_paths,
             used_data: result.used_data.into_iter().collect(),
         })
     } else {

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bollard::models::ImageInspect;
 use bollard::query_parameters::{ListImagesOptions, RemoveImageOptions};
 use ring_runtime::{ImageStore, RuntimeError, StoredImage};
-use ring_types::Timestamp;
+use ring_types::{ImageSettings, InstanceId, Timestamp};
 
 use super::reference::{is_digest, registry_of, short_name, split};
 use crate::client::{FILES_TIMEOUT, error_message, status};
@@ -75,6 +75,18 @@ impl Containers {
             Err(error) if status(&error) == Some(404) => Ok(None),
             Err(error) => Err(self.failed(&format!("cannot inspect image '{reference}'"), &error)),
         }
+    }
+
+    /// The container has these settings too, but mixed with the values of secrets.
+    pub(crate) async fn image_settings(&self, instance: InstanceId) -> Result<ImageSettings, RuntimeError> {
+        let id = self.inspect(instance).await?.and_then(|container| container.image);
+        let Some(id) = id else { return Ok(ImageSettings::default()) };
+        let config = self.inspect_image(&id).await?.and_then(|image| image.config).unwrap_or_default();
+        Ok(ImageSettings {
+            working_dir: config.working_dir,
+            environment: config.env.unwrap_or_default(),
+            volumes: config.volumes.into_iter().flatten().collect(),
+        })
     }
 
     /// Returns false if a container or another image needs the image.

@@ -119,6 +119,12 @@ impl Runtime for FakeRuntime {
         world.check_available().map(|()| world.volumes(instance))
     }
 
+    async fn image_settings(&self, instance: InstanceId) -> Result<ring_types::ImageSettings, RuntimeError> {
+        let world = self.world();
+        let volumes = world.script(instance).image_volumes.clone();
+        world.check_available().map(|()| ring_types::ImageSettings { volumes, ..Default::default() })
+    }
+
     async fn delete_storage(&self, name: &str) -> Result<(), RuntimeError> {
         let mut world = self.world();
         world.check_available()?;

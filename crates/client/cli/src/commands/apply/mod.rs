@@ -308,7 +308,6 @@ fn print_secrets(loaded: &LoadedManifest, details: &ApplyReply, print_line: Prin
         let applied = details.secrets.iter().find(|one| name.is(&one.namespace, &one.name));
         let change = applied.map_or("", |one| if one.changed { " (new value)" } else { " (unchanged)" });
         print_line(&format!("secret {name} applied{change}"))?;
-        applied.into_iter().flat_map(|one| &one.warnings).for_each(|warning| print_warning(&format!("secret {name}: {warning}")));
     }
     Ok(())
 }

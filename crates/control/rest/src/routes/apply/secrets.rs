@@ -1,7 +1,7 @@
 //! The values of secrets in an apply.
 
 use ring_api::manifest::{Manifest, SecretValueEntry};
-use ring_api::model::{AppliedSecret, WarningKind};
+use ring_api::model::AppliedSecret;
 use ring_ca::pki::SecretKey;
 use ring_ca::secrets::seal_for_apply;
 use ring_state::{ApplySecret, Command, Entry, State};
@@ -32,20 +32,12 @@ pub(super) fn with_values(state: &State, secrets: &[ApplySecret]) -> State {
     copy
 }
 
-/// `before` is the state before the request.
-pub(super) fn results(before: &State, secrets: &[ApplySecret]) -> Vec<AppliedSecret> {
+pub(super) fn results(secrets: &[ApplySecret]) -> Vec<AppliedSecret> {
     let result = |one: &ApplySecret| {
         let mut applied = AppliedSecret::default();
         applied.namespace = one.namespace.to_string();
         applied.name = one.name.to_string();
         applied.changed = one.equal_to.is_none();
-        let rotated = before.secret_named(&one.namespace, &one.name).filter(|old| old.history.is_rotated && applied.changed);
-        applied.warnings.add(
-            WarningKind::ReplacedSecret,
-            rotated.map(|old| {
-                format!("this apply replaces the value that `ring secret create` has set at {}", old.updated_at.whole_seconds())
-            }),
-        );
         applied
     };
     secrets.iter().map(result).collect()

@@ -27,9 +27,7 @@ pub(crate) fn after_apply<'a>(after: &State, spec: &Specification, others: impl 
     let with_policy = local_mounts(spec).filter(|(mount, _)| mount.backup.is_some());
     let delayed = with_policy.filter_map(|(_, name)| {
         let until = after.volume_named(&spec.namespace, &name)?.retention.as_ref()?.pending_until?.whole_seconds();
-        Some(format!(
-            "volume '{name}' keeps its backups as before until {until}; a shorter retention at once needs volumes:write"
-        ))
+        Some(format!("volume '{name}' keeps its backups as before until {until}; `ring backup delete` frees their space earlier"))
     });
     let job = after.deployment_named(&spec.namespace, &spec.name).filter(|job| job.is_finished_job());
     let mounted = others.filter(|other| job.is_some() && other.namespace == spec.namespace).flat_map(local_mounts);

@@ -53,7 +53,8 @@ impl Deployment {
         let has_same_folders =
             self.spec.placing_folders().eq(request.spec.placing_folders()) && self.spec.placement == request.spec.placement;
         let folder_nodes = if has_same_folders { own.folder_nodes.clone() } else { Vec::new() };
-        Membership { release: own.release.clone(), configs, secrets, folder_nodes, ..Membership::default() }
+        let moves_data = own.moves_data && self.untested && differs_only_in_place(self, request);
+        Membership { release: own.release.clone(), configs, secrets, folder_nodes, moves_data, ..Membership::default() }
     }
 }
 

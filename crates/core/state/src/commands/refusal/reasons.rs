@@ -288,7 +288,8 @@ reasons! {
     1004 ReleaseNamespaceDiffers { release, kind, name } Invalid
         "release '{release}': {kind} '{name}' is in another namespace; move it into a manifest with its own release";
     1005 MemberOfOtherRelease { deployment, release } Conflict
-        "deployment '{deployment}' belongs to release '{release}'; apply that release without it first, or delete the deployment";
+        "deployment '{deployment}' belongs to release '{release}'; continue that release with `--release`, apply it without the \
+         deployment first, or delete the deployment";
     1006 NoRollbackTarget { release } Invalid
         "release '{release}' has nothing to undo, because no earlier release has succeeded; apply the manifest of the \
          version that you need";

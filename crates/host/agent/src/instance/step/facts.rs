@@ -48,6 +48,8 @@ pub struct RunState {
     pub stable_at: Option<Span>,
     /// The writable anonymous volumes of a worker. None until the runtime has named them in this run.
     pub volumes: Option<AnonymousVolumes>,
+    /// Where a worker with data looks for it. None until this run has read that.
+    pub data_paths: Option<ring_types::DataPaths>,
     /// The process of a worker, if the runtime has named one in this run.
     pub process: Option<String>,
     /// The process of a worker has certainly ended, but the runtime or the ledger cannot provide its exit status now.
@@ -64,6 +66,8 @@ pub struct RunState {
     pub shutdown: Shutdown,
     /// A queued report contains the volumes.
     pub queued_volumes: bool,
+    /// A queued report contains the data paths.
+    pub queued_paths: bool,
     /// A queued report contains the end of the process.
     pub queued_end: bool,
     pub client: Client,
@@ -87,6 +91,7 @@ impl RunState {
         self.queued_state = self.queued_state.max(Some(report.state));
         self.queued_health = report.health.clone().or(self.queued_health.take());
         self.queued_volumes |= !report.volumes.is_empty();
+        self.queued_paths |= !report.data_paths.is_empty();
         self.queued_end |= report.process_ended;
         self.queued_memory_kills = self.queued_memory_kills.max(report.memory_kills);
         if report.state == InstanceState::Preparing {
@@ -403,6 +408,7 @@ impl InstanceFacts<'_> {
         let has_news = (health.is_some() && health != self.run_state.queued_health)
             || (self.has_ended(record) && !self.run_state.queued_end)
             || self.run_state.memory_kills > self.run_state.queued_memory_kills
+            || (!self.run_state.queued_paths && self.run_state.data_paths.as_ref().is_some_and(|paths| !paths.is_empty()))
             || (!self.run_state.queued_volumes && !self.is_job(record) && !record.volumes.is_empty());
         has_news.then(|| self.build_report(record, InstanceState::Running))
     }
@@ -446,6 +452,7 @@ impl InstanceFacts<'_> {
             health: self.health(record).filter(|_| runs),
             cut_off: record.cut_off && state >= InstanceState::Exited,
             volumes: if self.is_job(record) { AnonymousVolumes::new() } else { record.volumes.clone() },
+            data_paths: self.run_state.data_paths.clone().filter(|_| runs).unwrap_or_default(),
             process_ended: runs && self.has_ended(record),
             memory_kills: self.run_state.memory_kills,
             ..InstanceReport::new(self.instance, state)

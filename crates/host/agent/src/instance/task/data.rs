@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ring_runtime::{AnonymousVolumes, ExistingData, Prepared, Runtime, RuntimeError, RuntimeErrorKind, Workload};
-use ring_types::{EnvValue, Kind, Specification, VolumeDriver};
+use ring_types::{EnvValue, Kind, MountSpec, Specification, VolumeDriver};
 
 use super::InstanceTask;
 use crate::context::Context;
@@ -41,6 +41,7 @@ impl InstanceTask {
             data: ExistingData {
                 slot_volumes: self.grant.slot_volumes.clone(),
                 used: self.grant.used_data.clone(),
+                paths: self.grant.data_paths.clone(),
                 known_successors: self.grant.known_successors.clone(),
                 node,
             },
@@ -85,6 +86,14 @@ impl InstanceTask {
             self.context.storage.add(self.instance, kind, &volumes);
         }
         self.run_state.volumes = Some(volumes);
+    }
+
+    /// The specification of an instance with data, if this run has not read its data paths yet.
+    pub(super) fn spec_without_data_paths(&self) -> Option<Arc<Specification>> {
+        let Desired::Assigned(assignment) = &self.desired else { return None };
+        let volumes = self.run_state.volumes.as_ref().or(self.record.as_ref().map(|record| &record.volumes));
+        let has_data = volumes.is_some_and(|all| !all.is_empty()) || assignment.spec.volumes.iter().any(MountSpec::holds_data);
+        (has_data && self.run_state.data_paths.is_none()).then(|| Arc::clone(&assignment.spec))
     }
 
     /// Finds out whether a prepared instance has to wait for another writer of its data.
@@ -154,6 +163,9 @@ pub(super) async fn prepare(
     };
     if workload.spec.kind == Kind::Job {
         return Ok((prepared, AnonymousVolumes::new()));
+    }
+    if assigned.has_paths_to_check() {
+        assigned.check_data_paths(&runtime.image_settings(workload.instance).await?)?;
     }
     Ok((prepared, runtime.anonymous_volumes(workload.instance).await?))
 }

@@ -40,6 +40,12 @@ impl InstanceTask {
             let volumes = self.while_reporting(runtime.anonymous_volumes(instance)).await?;
             self.set_volumes(volumes);
         }
+        if matches!(observed, Observed::Running { .. })
+            && let Some(spec) = self.spec_without_data_paths()
+        {
+            let image = self.while_reporting(runtime.image_settings(instance)).await?;
+            self.run_state.data_paths = Some(spec.data_paths(&image));
+        }
         if lacks_process && matches!(observed, Observed::Running { .. }) {
             self.run_state.process = self.while_reporting(runtime.process(instance)).await?;
             self.asked_process = true;
