@@ -16,7 +16,9 @@ use super::options::variable;
 use super::{data_dir, systemd};
 
 /// The verifier of certificates also logs an error for one that ring then accepts. Its callers report the real failures.
-const DEFAULT_FILTER: &str = "info,openraft=error,h2=warn,hyper=warn,rustls=warn,rustls_platform_verifier=off,tonic=warn";
+/// On a host without a time zone, `jiff` would warn for each file of a backup.
+const DEFAULT_FILTER: &str =
+    "info,openraft=error,h2=warn,hyper=warn,rustls=warn,rustls_platform_verifier=off,tonic=warn,rustic_core=warn,jiff=error";
 
 /// Crates whose messages a filter for `ring_server` selects too. They are parts of the control node.
 const SERVER_PARTS: [&str; 4] = ["ring_ca", "ring_dispatcher", "ring_rest", "ring_webhooks"];
@@ -127,5 +129,15 @@ mod tests {
             "ring_ca=debug,ring_dispatcher=debug,ring_webhooks=debug,warn,ring_server=debug,ring_rest=info"
         );
         assert_eq!(with_server_parts("ring_server::node=trace"), "ring_server::node=trace", "a module is no part");
+    }
+
+    #[test]
+    fn a_backup_does_not_log_for_each_file() {
+        let subscriber = tracing_subscriber::fmt().with_env_filter(super::DEFAULT_FILTER).finish();
+        tracing::subscriber::with_default(subscriber, || {
+            assert!(!tracing::enabled!(target: "jiff::tz::timezone", tracing::Level::WARN));
+            assert!(!tracing::enabled!(target: "rustic_core::progress", tracing::Level::INFO));
+            assert!(tracing::enabled!(target: "rustic_core::backend", tracing::Level::WARN));
+        });
     }
 }
