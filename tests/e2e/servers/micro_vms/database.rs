@@ -21,6 +21,15 @@ fn apply(site: &Site, backup: Value) {
     site.ok("ring apply db.json --wait --timeout 9m");
 }
 
+/// In a guest of an emulated host, `initdb` takes more than ten minutes. So the fast server runs it.
+fn import_new_database(site: &Site) {
+    site.ok(&format!("docker run --name new --network none {} postgres --version", postgres::IMAGE));
+    let folder = "$(docker inspect --format '{{(index .Mounts 0).Source}}' new)";
+    site.ok(&format!(
+        "tar -C {folder} -cf new.tar . && ring volume import test/rows new.tar --node s2 --runtime cloud-hypervisor"
+    ));
+}
+
 fn assert_complete(client: &Client, step: &str) {
     eventually(SERVER_TIME, step, || client.wait_progress().map(Some)).unwrap();
     client.check().unwrap_or_else(|error| panic!("{step}: {error:#}"));
@@ -34,6 +43,7 @@ fn postgresql_keeps_each_transaction_through_backups_a_move_and_faults() {
     let login = format!("AWS_ACCESS_KEY_ID={ACCESS_KEY} AWS_SECRET_ACCESS_KEY={SECRET_KEY}");
     site.ok(&format!("{login} ring backup target create {TARGET} {}", s3.location()));
     site.ok(&format!("ring image push {} -n test --as postgres:1 && ring node cordon s3", postgres::IMAGE));
+    import_new_database(site);
     apply(site, json!({ "target": TARGET, "mode": "live" }));
     site.ok("ring node uncordon s3");
     let client = &Client::at("db", &[0, 1].map(|number| (site.host(number).ip(), 5432).into()));
