@@ -3,7 +3,8 @@ import { defineConfig } from "@playwright/test";
 export default defineConfig({
   testDir: "tests",
   outputDir: "../target/dashboard/results",
-  workers: 1,
+  // Each file has its own cluster, and its tests mostly wait.
+  workers: 2,
   forbidOnly: true,
   reporter: "list",
   timeout: 180_000,

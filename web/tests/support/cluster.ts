@@ -65,7 +65,7 @@ export class Cluster {
       `${home}/config.toml`,
       `${runtimes.join("")}[server.webhooks]\nallow_local = true\n${this.settings.get(name) ?? ""}`,
     );
-    const log = openSync(`${OUTPUT}/${name}.log`, "w", 0o600);
+    const log = openSync(this.logOf(name), "w", 0o600);
     const env = {
       PATH: process.env.PATH,
       HOME: home,
@@ -79,6 +79,11 @@ export class Cluster {
     };
     this.processes.set(name, spawn(PROGRAM, args, { env, stdio: ["ignore", log, log] }));
     closeSync(log);
+  }
+
+  /** The clusters of two files run at the same time. */
+  private logOf(name: string) {
+    return `${OUTPUT}/${this.network}-${name}.log`;
   }
 
   async start() {
@@ -123,7 +128,7 @@ export class Cluster {
       RING_HOST: NODES.map((node) => this.url(node)).join(),
       RING_TOKEN: token,
     });
-    const url = () => readFileSync(`${OUTPUT}/proxy.log`, "utf8").match(/^http\S+/m)?.[0] ?? "";
+    const url = () => readFileSync(this.logOf("proxy"), "utf8").match(/^http\S+/m)?.[0] ?? "";
     await expect.poll(url).not.toBe("");
     return url();
   }
