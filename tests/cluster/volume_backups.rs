@@ -126,11 +126,15 @@ fn a_schedule_keeps_the_last_backups_and_reports_a_failure_everywhere() {
     cluster.ring(&format!("backup target create disk --path {}", target.display())).unwrap();
     end_snapshots(&cluster, "disk");
     cluster.ring(&format!("webhook create {} -e backup.*", receiver.url())).unwrap();
-    cluster.import_file("notes", "a1", b"content").unwrap();
+    // Only a volume without data gets its retention at once.
+    let policy = |schedule: &str| json!({ "target": "disk", "mode": "live", "schedule": schedule, "keep": { "last": 2 } });
+    let mut worker = with_volume(worker("editor", Runtime::Process, "exec sleep 100000"), "notes", &dir.path().join("mount"));
+    worker["volumes"][0]["backup"] = policy("0 0 29 2 *");
+    cluster.wait_status(&cluster.apply_one(worker.clone()).unwrap(), "running").unwrap();
+    cluster.ring(&format!("exec test/editor -- cp /etc/passwd {}", dir.path().join("mount").display())).unwrap();
     cluster.ring("backup create test/notes --target disk --mode live").unwrap();
     let first = cluster.backups("notes").unwrap().remove(0);
-    let mut worker = with_volume(worker("editor", Runtime::Process, "exec sleep 100000"), "notes", &dir.path().join("mount"));
-    worker["volumes"][0]["backup"] = json!({ "target": "disk", "mode": "live", "schedule": EACH_SECOND, "keep": { "last": 2 } });
+    worker["volumes"][0]["backup"] = policy(EACH_SECOND);
 
     fs::rename(&target, &unmounted).unwrap();
     cluster.apply_one(worker.clone()).unwrap();
