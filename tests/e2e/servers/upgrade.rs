@@ -153,6 +153,8 @@ fn one_command_upgrades_a_cluster_of_the_previous_release_under_requests_and_wri
     agent.ok("systemctl start ring-agent").unwrap();
     let status = || operator.run("status").map(|outcome| outcome.stdout + &outcome.stderr);
     eventually(SOON, "the problem of s4", || Ok(status()?.contains("ring host upgrade").then_some(()))).unwrap();
+    // The problem also exists while the node is down, and only a connected one prevents a reboot.
+    eventually(SOON, "the return of s4", || Ok((ask(&operator, "node inspect s4")["status"] == "ready").then_some(()))).unwrap();
     fails(&operator, "host reboot s1 --yes", "ring host upgrade s4");
     fails(&operator, "host remove s1 --yes", "ring host upgrade s4");
     succeeds(&operator, "host upgrade s4 --yes");
