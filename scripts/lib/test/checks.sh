@@ -42,8 +42,8 @@ test_scripts() {
 }
 
 check_client_without_store() {
-    # The tests of the dashboard run meanwhile, and have timeouts.
-    nice -n 19 cargo check --quiet -p ring-orchestrator --no-default-features ${RING_SIDE_BUILDS:+"--target-dir=$RING_SIDE_BUILDS/client"} 2>&1 |
+    # The tests of the lab run meanwhile, and have timeouts.
+    chrt --idle 0 cargo check --quiet -p ring-orchestrator --no-default-features ${RING_SIDE_BUILDS:+"--target-dir=$RING_SIDE_BUILDS/client"} 2>&1 |
         tee "$logs/warnings" || return 1
     if cargo tree -p ring-orchestrator --no-default-features -e normal --prefix none | grep -E '^(rocksdb|librocksdb-sys|openraft) '; then return 1; fi
     if grep -q '^warning' "$logs/warnings"; then reject_findings; fi

@@ -22,8 +22,8 @@ stage kvm "micro-VMs with Cloud Hypervisor, virtiofsd and /dev/kvm (root)"
 stage emulated "complete guests of micro-VMs in emulated machines (root)"
 stage machines "power cuts and memory pressure on an emulated server (root)"
 
-# The dashboard uses about one core, so these stages run beside it, one after the other.
-declare -A partners=([dashboard]='rest-fuzz dependencies')
+# These stages leave a part of the processor idle, so each has a partner that runs beside it.
+declare -A partners=([small-lab]=dependencies [dashboard]=rest-fuzz)
 
 # Filters of nextest. The default stage has each test that no other stage has.
 guests='package(ring-tests) & test(/^e2e::servers::micro_vms::/)'

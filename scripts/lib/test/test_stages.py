@@ -114,11 +114,6 @@ class Stages(unittest.TestCase):
         self.assertIn(" min  rest-fuzz\n", output)
         self.assertIn("failed: fuzzed REST API", self.run_script(1, "dashboard", "rest-fuzz", FUZZ="1"))
 
-    def test_a_stage_can_have_several_partners(self) -> None:
-        output = self.run_script(0, "dashboard", "rest-fuzz", "dependencies", FUZZ="0")
-        self.assertRegex(output, r"(?s)== dashboard: passed.*== fuzzed REST API: passed.*== client alone: passed")
-        self.assertEqual(output.count("== client alone\n"), 1)
-
     def test_an_error_of_nextest_fails(self) -> None:
         self.assertIn("nextest (exit code 101)", self.run_script(1, FIRST="crash"))
 
