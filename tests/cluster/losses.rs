@@ -44,6 +44,19 @@ fn no_script_loses_a_password_or_the_runs_of_a_schedule() {
     write("compose.yaml", &service("environment: {THEME: '${THEME}', SMTP_PASSWORD: '${SMTP:-}'}"));
     ok("apply -n shop --detach");
 
+    let optional = json!([{ "path": "optional.env", "required": false }]);
+    let mut app = worker("app", Runtime::Process, "sleep 1000");
+    app["env_file"] = optional.clone();
+    write("app.json", &manifest([app]).to_string());
+    write("compose.yaml", &service(&format!("env_file: {optional}")));
+    for (line, object) in [("apply app.json --detach", "test/app"), ("apply -n store --detach", "store/kv")] {
+        ok(line);
+        write("optional.env", "DATABASE_URL=postgres://db");
+        ok(line);
+        fs::remove_file(dir.path().join("optional.env")).unwrap();
+        assert!(refused(&cli, line, &format!("value-emptied:{object}")).contains("DATABASE_URL"));
+    }
+
     let mut nightly = job("nightly", Runtime::Process, "true");
     write("once.json", &manifest([nightly.clone()]).to_string());
     nightly["schedule"] = "0 3 1 1 *".into();

@@ -26,7 +26,7 @@ message! {
     SkippedVersion => SkippedVersion { spec, volume_origin }
     FailedStart => FailedStart { node, count, at, message }
     SlotHome => SlotHome { namespace, name, owner, slot, node, folders, volumes, used, updated_at, version }
-    Precedent => Precedent { namespace, name, has_data, data_paths, guarded_routes, deleted, updated_at, version }
+    Precedent => Precedent { namespace, name, has_data, data_paths, guarded_routes, local_ports, deleted, release, updated_at, version }
     ScheduleProgress => ScheduleProgress { handled_until, suspended }
     Run => Run { schedule, scheduled_at, manual, exclusive, replaced }
     Canary => Canary { ready_at, promoted_at, switched }

@@ -187,7 +187,7 @@ pub mod limits {
     pub const HOMES_OF_DELETED_WORKERS: usize = 10_000;
     /// Deleted workers whose data paths and rules of access are remembered. The oldest is deleted first.
     pub const PRECEDENTS_OF_DELETED_WORKERS: usize = 10_000;
-    /// Ended routes of one worker whose rules of access are remembered.
+    /// Ended routes of one worker whose rules of access are remembered, and also its ended local ports.
     pub const GUARDED_ROUTES: usize = 100;
     /// Nodes with failed starts that a deployment remembers. The oldest is deleted first.
     pub const FAILED_NODES_PER_DEPLOYMENT: usize = 16;

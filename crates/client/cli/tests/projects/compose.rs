@@ -1,5 +1,6 @@
 //! Tests of the files, variables and namespace of a project.
 
+use ring_api::model::DeletedWorker;
 use serde_json::json;
 
 use super::workstation::Workstation;
@@ -116,12 +117,19 @@ fn a_renamed_project_does_not_start_an_empty_database() {
     station.write("review/compose.yaml", &format!("name: review-${{NUMBER:-1}}\n{DATABASE}"));
     assert_eq!(station.apply("review").0["db"]["namespace"], "review-1");
 
-    // After a deletion, only the volume is left.
+    // After a deletion, only the data is left.
     station.apply("other");
-    station.write("projects.toml", &memory);
-    station.cluster().volumes.push("data");
-    let found = station.fails("apply market", hint);
-    assert!(found.err.contains("'shop/data' may have its data"), "{}", found.err);
+    let (namespace, name, image) = ("shop".to_owned(), "db".to_owned(), "postgres".to_owned());
+    let deleted = DeletedWorker { release: Some(namespace.clone()), namespace, name, image, ..DeletedWorker::default() };
+    station.cluster().deleted_workers.push(deleted);
+    for memory in [memory.as_str(), ""] {
+        station.write("projects.toml", memory);
+        station.fails("apply market", hint);
+    }
+    station.write("again/shop/compose.yaml", DATABASE);
+    station.succeeds("apply again/shop --dry-run");
+    station.write("blog/compose.yaml", "services: {db: {image: postgres, environment: {POSTGRES_DB: blog}}}");
+    assert_eq!(station.apply("blog").0["db"]["namespace"], "blog");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use ring_api::errors::ErrorCode;
 use ring_api::manifest::{Manifest, to_manifest};
-use ring_api::model::{AppliedRelease, Image, VolumeStatus};
+use ring_api::model::{AppliedRelease, DeletedWorker, Image, VolumeStatus};
 use ring_api::problem::Problem;
 use serde_json::{Value, json};
 
@@ -44,6 +44,7 @@ pub(super) struct Cluster {
     pub(super) secret_values: Option<Value>,
     /// The volumes of the namespace `shop` that have data.
     pub(super) volumes: Vec<&'static str>,
+    pub(super) deleted_workers: Vec<DeletedWorker>,
     /// The status of all deployments. The default is `running`.
     pub(super) status: Option<&'static str>,
     pub(super) image_digest: Option<String>,
@@ -109,6 +110,7 @@ impl Cluster {
             }
             (_, "/images/platforms") => json!([{ "platform": "linux/arm64", "nodes": 1 }]),
             (_, "/volumes/status") => self.volumes.iter().copied().map(volume).collect(),
+            (_, "/deleted-workers") => json!(self.deleted_workers),
             (_, "/deployments") => {
                 let is_wanted = |one: &Value| !query.contains("namespace") || query.contains(one["namespace"].as_str().unwrap());
                 self.deployments().into_iter().filter(is_wanted).collect()

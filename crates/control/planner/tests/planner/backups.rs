@@ -67,6 +67,18 @@ fn the_first_target_protects_the_cluster_and_each_volume_without_an_own_choice()
     assert_eq!(names, ["backup-removed:ns/db"]);
 }
 
+#[test]
+fn a_policy_is_not_lost_through_a_deletion() {
+    let mut world = World::running(with_policy(), 1);
+    world.attempt(Command::DeleteDeployments { ids: vec![world.db()] }).unwrap();
+    world.run_for(10);
+    let (before, mut spec) = (world.state.clone(), with_policy());
+    spec.volumes[0].backup = None;
+    world.deploy(spec).unwrap();
+    let names: Vec<_> = ring_state::consequences(&before, &world.state).iter().map(|one| one.name().to_string()).collect();
+    assert_eq!(names, ["backup-removed:ns/db"]);
+}
+
 /// Whether a backup is due and late after some seconds, and the problem.
 fn status(world: &World, seconds: u64) -> (bool, bool, String) {
     let (volume, now) = (world.named_volume("data-1"), world.now + Span::seconds(seconds));

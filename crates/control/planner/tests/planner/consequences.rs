@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use ring_state::{ApplyDeployment, AuditContext, AuditedCommand, Command, consequences};
 use ring_types::ingress::RouteDefinition;
-use ring_types::{DeploymentId, EnvValue, MountSpec, NetworkMode, Permission, Specification, Upload, UploadChanges, VolumeKind};
+use ring_types::{
+    DeploymentId, EnvValue, MountSpec, NetworkMode, Permission, Port, Protocol, Specification, Upload, UploadChanges, VolumeKind,
+};
 
 use crate::data_world::{mount, with_folder};
 use crate::volume_world::{assert_refused, single};
@@ -184,6 +186,48 @@ fn a_route_that_returns_needs_its_former_rule() {
             world.attempt(checked(command, "")).unwrap();
             world.run_for(60);
         }
+    }
+}
+
+#[test]
+fn a_local_port_does_not_return_as_a_public_one() {
+    let with_port = |address: &str| {
+        let port = Port { published: 8080, target: 80, host_ip: address.to_owned(), protocol: Protocol::Tcp };
+        Specification { ports: vec![port], ..gated("db", 1, "v1") }
+    };
+    let mut world = World::running(with_port("127.0.0.1"), 2);
+    let removal = apply(&mut world, gated("db", 1, "v1"));
+    world.attempt(checked(removal, "")).unwrap();
+    world.run_for(60);
+    let public = apply(&mut world, with_port("0.0.0.0"));
+    assert_refused(world.attempt(checked(public.clone(), "")), "access-opened:ns/db");
+    world.attempt(checked(public, "access-opened")).unwrap();
+    for spec in [gated("db", 1, "v1"), with_port("0.0.0.0")] {
+        world.run_for(60);
+        let command = apply(&mut world, spec);
+        world.attempt(checked(command, "")).unwrap();
+    }
+}
+
+#[test]
+fn an_option_may_not_select_another_data_file() {
+    let with_options = |line: &str| Specification { command: with_command(line).command, ..single(&["data"]) };
+    let (plain, logged) = (with_options("redis-server"), with_options("redis-server --appendonly yes"));
+    for (old, new) in [(plain.clone(), logged.clone()), (logged, plain)] {
+        assert_eq!(of_update(old.clone(), new.clone()), "data-hidden:ns/db downtime:ns/db");
+        assert_eq!(after_deletion(old, new), "data-hidden:ns/db");
+    }
+}
+
+#[test]
+fn a_deleted_worker_is_known_while_it_has_data() {
+    for (spec, expected) in [(single(&["data"]), 1), (gated("db", 1, "volume1"), 1), (gated("db", 1, "v1"), 0)] {
+        let mut world = World::running(spec, 2);
+        assert_eq!(world.state.deleted_workers().count(), 0);
+        world.attempt(Command::DeleteDeployments { ids: vec![world.db()] }).unwrap();
+        world.run_for(10);
+        let (_, outline) = world.state.deleted_workers().next().unwrap();
+        assert_eq!(world.state.left_destinations(outline).len(), expected);
     }
 }
 

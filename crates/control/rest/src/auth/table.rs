@@ -127,6 +127,7 @@ pub(crate) const ROUTES: &[(Method, &str, AccessRule)] = &[
     (Method::POST, "/deployments", Permission(Write, Deployments)),
     (Method::GET, "/deployments/{id}", Permission(Read, Deployments)),
     (Method::DELETE, "/deployments/{id}", Permission(Write, Deployments)),
+    (Method::GET, "/deleted-workers", Permission(Read, Deployments)),
     (Method::DELETE, "/anonymous-volumes/{namespace}/{name}", Permission(Write, Deployments)),
     (Method::GET, "/deployments/{id}/logs", Permission(Read, Deployments)),
     (Method::GET, "/deployments/{id}/exec", Permission(Write, Deployments)),

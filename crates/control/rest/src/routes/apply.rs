@@ -63,7 +63,8 @@ struct Flags<'a> {
         ("rerun" = Option<bool>, Query, description = "Run finished jobs again"),
         ("repeat" = Option<Vec<String>>, Query, description = "Labels of unchanged deployments that get new instances"),
         ("unset" = Option<Vec<String>>, Query,
-            description = "`LABEL:FIELD` of each field that was made with an unset variable. A change of its value is a loss"),
+            description = "`LABEL:FIELD` of each field that was made with an unset variable. A change of its value is a loss. \
+                           With `LABEL:env_file`, for a missing optional file, each removed variable is one"),
         ("file" = Option<Vec<String>>, Query, description = "With a release: the names of its files, for its history"),
         ("note" = Option<String>, Query, description = "With a release: a text for its history"),
         ("prune" = Option<bool>, Query, description = "With a release: delete the deployments that left it, after its success"),

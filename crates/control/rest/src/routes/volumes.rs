@@ -1,10 +1,10 @@
 //! Requests for volumes.
 
-mod anonymous;
 mod archives;
 mod backups;
 mod catalogue;
 mod choice;
+mod deleted_workers;
 mod destination;
 mod lookup;
 pub(super) mod new_volumes;
@@ -106,7 +106,7 @@ impl Served for model::Volume {
 
 /// The routes for the data of volumes.
 pub(super) fn data_routes() -> Vec<UtoipaMethodRouter<App>> {
-    [anonymous::routes(), archives::routes(), backups::routes(), restores::routes(), targets::routes(), transfers::routes()]
+    [archives::routes(), backups::routes(), deleted_workers::routes(), restores::routes(), targets::routes(), transfers::routes()]
         .into_iter()
         .flatten()
         .collect()

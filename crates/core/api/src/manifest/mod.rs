@@ -38,3 +38,6 @@ pub use variables::{
     EnvFileError, EnvReader, ExpandError, Interpolated, Needed, TooLong, Variables, expand, interpolate, interpolate_text,
 };
 pub use write::{release_to_manifest, to_manifest};
+
+/// Among the fields that lack a value, this one stands for an optional env file that does not exist.
+pub const ENV_FILE: &str = "env_file";

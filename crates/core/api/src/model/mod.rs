@@ -95,7 +95,7 @@ pub use trust::{
     TrustRule,
 };
 pub use verdict::{Cause, Phase, Verdict};
-pub use volume::{CreateVolume, Volume};
+pub use volume::{CreateVolume, DeletedWorker, Volume};
 pub use warning::{Warning, WarningKind, Warnings};
 pub use webhook::{CreateWebhook, Delivery, DeliveryState, HookObject, HookPayload, Redelivered, Webhook};
 

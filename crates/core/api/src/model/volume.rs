@@ -93,3 +93,20 @@ impl Resource for Volume {
         (&request.namespace, &request.name)
     }
 }
+
+/// A deleted worker whose volumes still have its data. The next worker of its name continues with them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct DeletedWorker {
+    /// Namespace.
+    pub namespace: String,
+    /// Name.
+    pub name: String,
+    /// The release to which it belonged.
+    pub release: Option<String>,
+    /// The image of its last version.
+    pub image: String,
+    /// The names of its variables.
+    pub variables: Vec<String>,
+    /// The destinations of its named and anonymous volumes with data.
+    pub data: Vec<String>,
+}

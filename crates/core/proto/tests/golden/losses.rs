@@ -17,7 +17,9 @@ pub(crate) fn precedent() -> Row {
         has_data: true,
         data_paths,
         guarded_routes,
+        local_ports: Vec::new(),
         deleted: None,
+        release: None,
         updated_at,
         version,
     }))

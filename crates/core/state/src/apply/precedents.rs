@@ -33,6 +33,11 @@ impl Tx<'_> {
                 row.guarded_routes.push(route);
             }
             row.guarded_routes.drain(..row.guarded_routes.len().saturating_sub(limits::GUARDED_ROUTES));
+            for port in old.spec.local_ports() {
+                row.local_ports.retain(|other| *other != port);
+                row.local_ports.push(port);
+            }
+            row.local_ports.drain(..row.local_ports.len().saturating_sub(limits::GUARDED_ROUTES));
             if has_worked && has_data {
                 row.has_data = true;
                 row.data_paths = old.spec.data_paths(&ImageSettings::default());
@@ -45,14 +50,24 @@ impl Tx<'_> {
     pub(super) fn record_deleted_worker(&mut self, old: &Deployment) {
         self.record_precedent(old);
         if old.spec.kind == Kind::Worker && !old.untested {
-            self.edit_precedent(&old.spec.namespace, &old.spec.name, |row| row.deleted = Some(Arc::new(old.spec.outline())));
+            self.edit_precedent(&old.spec.namespace, &old.spec.name, |row| {
+                row.deleted = Some(Arc::new(old.spec.outline()));
+                row.release.clone_from(&old.membership.release);
+            });
             self.trim_precedents();
         }
     }
 
     /// A new version has its own routes and settings, with which its successor is compared.
     pub(super) fn supersede_precedent(&mut self, spec: &Specification) {
-        self.edit_precedent(&spec.namespace, &spec.name, |row| row.deleted = None);
+        if spec.kind != Kind::Worker {
+            return;
+        }
+        self.edit_precedent(&spec.namespace, &spec.name, |row| {
+            row.deleted = None;
+            row.release = None;
+            row.local_ports.retain(|port| spec.ports.iter().all(|own| own.target != *port));
+        });
         for key in routes_of(spec).map(|route| route.key()) {
             let rows = self.state.precedents_in(&spec.namespace);
             let rows: Vec<_> = rows.filter(|row| row.guarded_routes.iter().any(|route| route.key() == key)).cloned().collect();
@@ -64,15 +79,16 @@ impl Tx<'_> {
 
     /// A row without facts is not stored.
     fn edit_precedent(&mut self, namespace: &Name, name: &Name, edit: impl FnOnce(&mut Precedent)) {
-        let (has_data, data_paths, guarded_routes, deleted) = Default::default();
         let (updated_at, version) = (self.at, self.revision);
         let empty = Precedent {
             namespace: namespace.clone(),
             name: name.clone(),
-            has_data,
-            data_paths,
-            guarded_routes,
-            deleted,
+            has_data: false,
+            data_paths: DataPaths::new(),
+            guarded_routes: Vec::new(),
+            local_ports: Vec::new(),
+            deleted: None,
+            release: None,
             updated_at,
             version,
         };

@@ -114,7 +114,8 @@ fn leads_to((all, route): RouteOf<'_>, page: &Path) -> bool {
 
 /// A port of the program that only a loopback address or routes with rules have led to, and that all clients now reach.
 pub(super) fn of_ports(step: &Succession<'_>, old: &Specification) -> Vec<Consequence> {
-    let local = old.ports.iter().filter(|port| !port.is_public()).map(|port| port.target);
+    let ended = step.before.precedent(&old.namespace, &old.name).into_iter().flat_map(|row| &row.local_ports);
+    let local = old.local_ports().chain(ended.copied());
     let routes = old.routes.iter().chain(ended_routes(step.before, old));
     let guarded = routes.filter(|route| route.rules.access_rules().next().is_some()).map(|route| route.port);
     let describe = |port: u16| {
@@ -137,7 +138,7 @@ fn open_way(spec: &Specification, port: u16) -> Option<String> {
     spec.routes.iter().filter(is_open).find(|route| route.port == port).map(|route| format!("the route {}", route.key()))
 }
 
-/// A rollback, or an optional env file that is missing, removes the setting as a whole.
+/// An edit or a rollback removes the setting as a whole.
 pub(super) fn of_password(step: &Succession<'_>, old: &Specification) -> Vec<Consequence> {
     let new = &step.new.spec;
     // An empty value has a consequence of its own.

@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use ring_types::ConsequenceKind::{DataDeleted, DataHidden, Downtime, StartsEmpty};
-use ring_types::{
-    Consequence, ImageSettings, Kind, MountSpec, Permission, Specification, TransferKind, VolumeDriver, VolumeKind,
-};
+use ring_types::{Consequence, Kind, MountSpec, Permission, Specification, TransferKind, VolumeDriver, VolumeKind};
 
 use super::succession::Succession;
 use crate::commands::refusal::{full_name, name_of};
@@ -132,9 +130,7 @@ pub(super) fn of_left_volumes(before: &State, new: &Deployment) -> Vec<Consequen
 /// A variable or an option leads the program away from its data. The node checks the settings of the image.
 pub(super) fn of_paths(after: &State, new: &Deployment) -> Option<Consequence> {
     let (spec, required) = (&new.spec, after.required_data_paths(new)?);
-    // A removed setting gets the default of the image, which can be the same path.
-    let expected = required.clone().into_iter().chain(spec.data_paths(&ImageSettings::default())).collect();
-    let cause = spec.moved_data((required, &expected), &after.written_destinations(new, 0))?;
+    let cause = spec.moved_data((required, &spec.expected_paths(required)), &after.written_destinations(new, 0))?;
     let safe_way = "keep the former setting, or make a dump now and load it afterwards";
     Some(Consequence::new(DataHidden, name_of(spec), format!("{cause}, so the program would not find its data"), safe_way))
 }

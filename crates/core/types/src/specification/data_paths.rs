@@ -7,12 +7,15 @@ use std::path::Path;
 
 use crate::{EnvValue, Specification, is_password_name};
 
-/// Absolute paths by the setting that has them: the name of a variable, an option with its dashes, `VOLUME PATH`, or the
-/// working directory.
+/// Paths by the setting that has them: the name of a variable, an option with its dashes, `VOLUME PATH`, the working directory,
+/// or the data file. Only the last is relative.
 pub type DataPaths = BTreeMap<String, String>;
 
 const VOLUME: &str = "VOLUME ";
 const WORKING_DIR: &str = "the working directory";
+/// The file that Redis and its relatives load. They start empty without it, also if they have a file of the other format.
+const DATA_FILE: &str = "the data file";
+const DEFAULT_DATA_FILE: &str = "dump.rdb";
 /// Keeps the row of a deployment small.
 const MAX_PATHS: usize = 64;
 const MAX_BYTES: usize = 512;
@@ -48,15 +51,39 @@ impl Specification {
         let settings = settings.filter(|(name, _)| may_lead_to_data(name));
         let settings = settings.filter_map(|(name, value)| Some((name.to_owned(), path_in(value)?)));
         let volumes = image.volumes.iter().filter_map(|path| path_in(path)).map(|path| (format!("{VOLUME}{path}"), path));
-        volumes.chain(settings).filter(|(name, path)| name.len() + path.len() <= MAX_BYTES).take(MAX_PATHS).collect()
+        let all = self.data_file().map(|file| (DATA_FILE.to_owned(), file)).into_iter().chain(volumes).chain(settings);
+        all.filter(|(name, path)| name.len() + path.len() <= MAX_BYTES).take(MAX_PATHS).collect()
+    }
+
+    /// The paths that this version has if its image gives each removed setting the `former` value.
+    pub fn expected_paths(&self, former: &DataPaths) -> DataPaths {
+        let mut paths = former.clone();
+        paths.remove(DATA_FILE);
+        paths.extend(self.data_paths(&ImageSettings::default()));
+        paths
+    }
+
+    /// None without an option for it. Some images take their options from a variable.
+    fn data_file(&self) -> Option<String> {
+        let variables = self.environment.values().filter_map(|value| match value {
+            EnvValue::Plain(text) => Some(text),
+            EnvValue::Secret(_) => None,
+        });
+        let options = options_in(variables.chain(&self.command));
+        let value = |wanted: &str| {
+            let (_, value) = options.iter().rfind(|(name, _)| *name == wanted)?;
+            Some(value.trim_matches(['"', '\'', ';']))
+        };
+        if value("--appendonly").is_some_and(|value| value.eq_ignore_ascii_case("yes")) {
+            let folder = value("--appenddirname").unwrap_or("appendonlydir");
+            return Some(format!("{folder}/{}", value("--appendfilename").unwrap_or("appendonly.aof")));
+        }
+        value("--dbfilename").map(str::to_owned)
     }
 
     /// The long options of the command, each with the word that can be its value.
     pub(crate) fn options(&self) -> Vec<(&str, &str)> {
-        // A shell gets all options as one argument.
-        let words: Vec<_> = self.command.iter().flat_map(|argument| argument.split_whitespace()).collect();
-        let options = words.iter().enumerate().filter(|(_, word)| word.starts_with("--"));
-        options.map(|(at, word)| word.split_once('=').unwrap_or((word, words.get(at + 1).copied().unwrap_or_default()))).collect()
+        options_in(&self.command)
     }
 
     /// Whether a variable begins with the name of the image, and so is a setting of the program itself.
@@ -81,6 +108,10 @@ impl Specification {
     /// Describes the setting that leads this version away from its data. `data` has the destinations that earlier ones have written.
     pub fn moved_data(&self, (old, new): (&DataPaths, &DataPaths), data: &[String]) -> Option<String> {
         let is_data = |path: &str| data.iter().any(|folder| Path::new(path).starts_with(folder));
+        let [old_file, new_file] = [old, new].map(|paths| paths.get(DATA_FILE).map_or(DEFAULT_DATA_FILE, String::as_str));
+        if old_file != new_file && !data.is_empty() {
+            return Some(format!("the options change {DATA_FILE} from {old_file} to {new_file}"));
+        }
         let added = || new.iter().filter(|(name, _)| !old.contains_key(*name));
         for (name, path) in old.iter().filter(|(_, path)| is_data(path)) {
             match new.get(name) {
@@ -105,6 +136,13 @@ impl Specification {
             added().find(|(name, path)| selects_data(name) && is_own(name) && !is_known(path) && !data.is_empty())?;
         Some(format!("the new {name} leads to {path}, and not to {}", data.join(" or ")))
     }
+}
+
+fn options_in<'a>(arguments: impl IntoIterator<Item = &'a String>) -> Vec<(&'a str, &'a str)> {
+    // A shell gets all options as one argument.
+    let words: Vec<_> = arguments.into_iter().flat_map(|argument| argument.split_whitespace()).collect();
+    let options = words.iter().enumerate().filter(|(_, word)| word.starts_with("--"));
+    options.map(|(at, word)| word.split_once('=').unwrap_or((word, words.get(at + 1).copied().unwrap_or_default()))).collect()
 }
 
 fn may_lead_to_data(name: &str) -> bool {
@@ -173,6 +211,9 @@ mod tests {
             ("", "mysqld --datadir=/pg/data/8", "the new --datadir leads to /pg/data/8, and not to /pg/data"),
             ("", "ETCD_DATA_DIR=/etcd", "the new ETCD_DATA_DIR leads to /etcd, and not to /pg/data"),
             ("WORKDIR:/pg/data", "WORKDIR:/srv", "the working directory changes from /pg/data to /srv"),
+            ("", "--appendonly yes", "the options change the data file from dump.rdb to appendonlydir/appendonly.aof"),
+            ("--appendonly 'yes'", "", "the options change the data file from appendonlydir/appendonly.aof to dump.rdb"),
+            ("--dbfilename a.rdb", "--dbfilename b.rdb", "the options change the data file from a.rdb to b.rdb"),
             ("--dir /pg/data", "--dir /tmp", "--dir changes from /pg/data to /tmp"),
             ("URL=sqlite:////pg/data/a.db?x=1", "URL=sqlite:////pg/data/b.db", "URL changes from /pg/data/a.db to /pg/data/b.db"),
         ] {
@@ -200,6 +241,8 @@ mod tests {
     fn an_ordinary_edit_moves_nothing() {
         for (old, new) in [
             ("", "PGDATA=/data/"),
+            ("", "--appendonly no --dbfilename dump.rdb"),
+            ("--appendonly yes", "--appendonly yes --dbfilename other.rdb"),
             ("image:PGDATA=/data/18", "image:PGDATA=/data/19 PGDATA=/data/18"),
             ("PGDATA=/data VOLUME:/data", "VOLUME:/data/"),
             ("DATA_DIR=/data/app", "APP_DATA_PATH=/data/app"),

@@ -1,4 +1,4 @@
-//! Finds the passwords in a specification by their usual names, and removes all values from a copy.
+//! Finds the passwords and the local ports that protect a program, and removes all values from a copy of its specification.
 
 use crate::{EnvValue, Specification};
 
@@ -29,6 +29,12 @@ impl Specification {
         let options = self.options().into_iter().map(|(name, _)| name);
         let options = options.filter(|name| matches!(*name, REQUIRE_PASSWORD | "--auth") || is_own(name));
         options.chain(variables.map(|(name, _)| name.as_str())).next()
+    }
+
+    /// The ports of the program that are published, and only on a loopback address.
+    pub fn local_ports(&self) -> impl Iterator<Item = u16> {
+        let is_public = |target: u16| self.ports.iter().any(|port| port.target == target && port.is_public());
+        self.ports.iter().map(|port| port.target).filter(move |target| !is_public(*target))
     }
 
     /// A copy with the mounts and the ways of access, but without values, because it outlives its deployment.

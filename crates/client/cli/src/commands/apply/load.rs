@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use ring_api::manifest::client_fields::{convert_relative_mounts, replace_variables, take_client_fields};
 use ring_api::manifest::{
-    Defaults, EnvReader, Interpolated, MAX_MISTAKES, Manifest, ManifestError, Needed, Node, Variables, expand, set_defaults,
-    take_in_files_as_bytes,
+    Defaults, ENV_FILE, EnvReader, Interpolated, MAX_MISTAKES, Manifest, ManifestError, Needed, Node, Variables, expand,
+    set_defaults, take_in_files_as_bytes,
 };
 use ring_types::{Name, Rule, Violation};
 
@@ -67,7 +67,7 @@ fn from_project(project: ComposeProject, args: &ManifestArgs, needs: Needs) -> R
     let mut errors: Vec<_> = compose.errors.iter().chain(rejected).map(ToString::to_string).collect();
     // A service with errors is incomplete, so its violations would mislead.
     if errors.is_empty() {
-        errors = match from_tree(compose.manifest.clone(), source, Interpolated { warnings, violations: Vec::new() }) {
+        errors = match from_tree(compose.manifest.clone(), source, Interpolated { warnings, ..Interpolated::default() }) {
             Ok(loaded) => {
                 let named = |(service, field): &(String, String)| Some((Name::new(service).ok()?, field.clone()));
                 let unset = compose.unset.iter().filter_map(named).collect();
@@ -176,7 +176,9 @@ fn from_tree(mut tree: Node, source: Source<'_>, mut found: Interpolated) -> Res
         Ok(manifest) if found.violations.is_empty() => {
             let mut local = Resolver { folder, variables, needs }.resolve(fields, &manifest).map_err(ManifestError::Invalid)?;
             local.programs = programs.mounts(&manifest);
-            Ok(LoadedManifest { manifest, warnings: found.warnings, local, ..LoadedManifest::default() })
+            let lacking = manifest.deployments.iter().filter(|entry| found.lack_env_file.contains(&entry.label));
+            let unset = lacking.map(|entry| (entry.spec.name.clone(), ENV_FILE.to_owned())).collect();
+            Ok(LoadedManifest { manifest, warnings: found.warnings, local, unset, ..LoadedManifest::default() })
         }
         // A missing variable can also make a name invalid. Each path appears once.
         Err(ManifestError::Invalid(more)) => {

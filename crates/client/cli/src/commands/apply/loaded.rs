@@ -18,8 +18,8 @@ pub(crate) struct LoadedManifest {
     pub(crate) warnings: Vec<String>,
     pub(crate) local: LocalSources,
     pub(crate) project: Option<ComposeProject>,
-    /// The deployments of a Compose project with each field that was made with a variable without a value: `command`,
-    /// `entrypoint`, `health_checks` or `environment.NAME`.
+    /// The deployments with each field that was made with a variable without a value: `command`, `entrypoint`, `health_checks`
+    /// or `environment.NAME`. `env_file` stands for an optional file that does not exist.
     pub(crate) unset: Vec<(Name, String)>,
     /// The names of the files, without their folders.
     pub(super) files: Vec<String>,

@@ -76,6 +76,7 @@ pub(super) fn merge(mut files: Vec<LoadedFile>) -> Result<LoadedManifest, CliErr
     for LoadedFile { name, manifest } in files {
         loaded.warnings.extend(manifest.warnings.iter().map(|warning| format!("{name}: {warning}")));
         loaded.local.append(manifest.local);
+        loaded.unset.extend(manifest.unset);
     }
     Ok(loaded)
 }

@@ -1,7 +1,7 @@
 //! The consequences of an apply that the state cannot show: data on hosts and in targets, and values that a client has lacked.
 
 use futures::future::join_all;
-use ring_api::manifest::{DeploymentEntry, Manifest, SecretValueEntry};
+use ring_api::manifest::{DeploymentEntry, ENV_FILE, Manifest, SecretValueEntry};
 use ring_state::{ApplySecret, State};
 use ring_types::{Consequence, ConsequenceKind, Kind, NodeId, Specification, is_password_name};
 
@@ -59,6 +59,9 @@ fn changed_by_unset_variables(state: &State, entry: &DeploymentEntry, unset: &[S
     let is_inside =
         |path: &str, field: &str| path.strip_prefix(field).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']));
     let describe = |field: &str| {
+        if field == ENV_FILE {
+            return lost_with_env_file(state, spec);
+        }
         let own: Vec<_> = changes.iter().flatten().filter(|change| is_inside(&change.path, field)).collect();
         let loss = if own.iter().any(|change| !change.from.is_null()) {
             format!("{field} would change, and uses a variable that is not set")
@@ -71,6 +74,17 @@ fn changed_by_unset_variables(state: &State, entry: &DeploymentEntry, unset: &[S
         Some(Consequence::new(ConsequenceKind::ValueEmptied, format!("{}/{}", spec.namespace, spec.name), loss, safe_way))
     };
     fields.into_iter().filter_map(describe).collect()
+}
+
+/// ring does not know what the missing file contains, so each variable that vanishes counts.
+fn lost_with_env_file(state: &State, spec: &Specification) -> Option<Consequence> {
+    let old = state.last_specification(&spec.namespace, &spec.name)?;
+    let lost: Vec<_> = old.environment.keys().filter(|name| !spec.environment.contains_key(*name)).map(String::as_str).collect();
+    (!lost.is_empty()).then(|| {
+        let loss = format!("an optional env file does not exist, and it would lose {}", lost.join(", "));
+        let safe_way = "add the file, or remove its entry from env_file";
+        Consequence::new(ConsequenceKind::ValueEmptied, format!("{}/{}", spec.namespace, spec.name), loss, safe_way)
+    })
 }
 
 /// Projects often leave optional settings unset, so a first value counts only if it can be a password.

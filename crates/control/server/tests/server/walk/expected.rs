@@ -70,6 +70,7 @@ impl AccessRule {
             ("GET", "/overview") => may("deployments", false),
             // Problems, events, usage and requests describe deployments.
             ("GET", "/problems" | "/events" | "/usage" | "/namespaces/{name}/requests") => may("deployments", false),
+            ("GET", "/deleted-workers") => may("deployments", false),
             // A silence changes the alerts of webhooks.
             (_, "/silences") => may("webhooks", method != "GET"),
             // These routes delete deployments.

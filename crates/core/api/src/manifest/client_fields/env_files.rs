@@ -29,10 +29,10 @@ pub fn replace_variables(
     let mut walk = Interpolator::new(tree, &variables, needed);
     walk.replace_values(tree);
     let read_if_needed = |path: &str| if needed == Needed::Names { Ok(String::new()) } else { read(path) };
-    let violations = take_env_files(tree, &variables, &read_if_needed);
+    let (violations, lack_env_file) = take_env_files(tree, &variables, &read_if_needed);
     let mut found = walk.replace_commands(tree);
     found.violations.extend(violations);
-    Ok((variables, found))
+    Ok((variables, Interpolated { lack_env_file, ..found }))
 }
 
 /// Removes the top-level `env_file`, and returns its values below the `given` ones.
@@ -45,7 +45,7 @@ fn take_variables(tree: &mut Node, given: &Variables, read: ReadText<'_>, needed
     if !unset.is_empty() {
         return Err(unset.into_iter().map(|one| Violation { property_path: at.path.clone(), ..one }).collect());
     }
-    let mut values = read_files(&mut reader, &field, &at, given, read);
+    let (mut values, _) = read_files(&mut reader, &field, &at, given, read);
     values.retain(|name, _| given.get(name).is_none());
     if needed == Needed::Everything {
         reader.violations.extend(problems(&values));
@@ -57,12 +57,16 @@ fn take_variables(tree: &mut Node, given: &Variables, read: ReadText<'_>, needed
 }
 
 /// Moves the values of the env files of each deployment into its `environment`. The variables must be replaced, because these
-/// values are final.
-fn take_env_files(tree: &mut Node, variables: &Variables, read: ReadText<'_>) -> Vec<Violation> {
+/// values are final. Also returns the labels of the deployments that lack an optional file.
+fn take_env_files(tree: &mut Node, variables: &Variables, read: ReadText<'_>) -> (Vec<Violation>, Vec<String>) {
     let mut reader = Reader::default();
-    for (_, at, deployment) in deployments(tree) {
+    let mut lacking = Vec::new();
+    for (label, at, deployment) in deployments(tree) {
         let Some(field) = take(deployment, "env_file") else { continue };
-        let mut values = read_files(&mut reader, &field, &at.field("env_file"), variables, read);
+        let (mut values, lacks_file) = read_files(&mut reader, &field, &at.field("env_file"), variables, read);
+        if lacks_file {
+            lacking.push(label);
+        }
         let mut environment = take(deployment, "environment").unwrap_or(Node { value: Value::Map(Vec::new()), line: field.line });
         short_forms::write_out_environment(&mut reader, &mut environment, &at.field("environment"));
         let written: BTreeSet<_> = environment.entries().unwrap_or_default().iter().map(|entry| entry.key.clone()).collect();
@@ -73,7 +77,7 @@ fn take_env_files(tree: &mut Node, variables: &Variables, read: ReadText<'_>) ->
         }
         add(deployment, "environment", environment.value, environment.line);
     }
-    reader.into_violations()
+    (reader.into_violations(), lacking)
 }
 
 /// Each value, with the problem of one that refers to a variable without a value.
@@ -89,17 +93,22 @@ fn as_variables(values: &Values) -> Variables {
     variables
 }
 
-fn read_files(reader: &mut Reader, field: &Node, at: &FieldPath, variables: &Variables, read: ReadText<'_>) -> Values {
+/// Also returns whether an optional file is missing.
+fn read_files(reader: &mut Reader, field: &Node, at: &FieldPath, variables: &Variables, read: ReadText<'_>) -> (Values, bool) {
     let items = match &field.value {
         Value::List(items) => items.iter().enumerate().map(|(i, item)| (item, at.index(i))).collect(),
         _ => vec![(field, at.clone())],
     };
     let mut values = Values::new();
+    let mut lacks_file = false;
     for (item, at) in items {
         let Some(EnvFile { path, required, raw }) = EnvFile::from_node(reader, item, &at) else { continue };
         let text = match read(&path) {
             Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound && !required => continue,
+            Err(error) if error.kind() == io::ErrorKind::NotFound && !required => {
+                lacks_file = true;
+                continue;
+            }
             Err(error) => {
                 let cause = error.to_string();
                 let message =
@@ -119,5 +128,5 @@ fn read_files(reader: &mut Reader, field: &Node, at: &FieldPath, variables: &Var
             values.insert(name, (value, problem));
         }
     }
-    values
+    (values, lacks_file)
 }

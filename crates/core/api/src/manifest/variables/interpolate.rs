@@ -19,6 +19,8 @@ pub struct Interpolated {
     pub violations: Vec<Violation>,
     /// Fields that are ignored.
     pub warnings: Vec<String>,
+    /// The labels of the deployments with an optional env file that does not exist.
+    pub lack_env_file: Vec<String>,
 }
 
 /// Maximum number of reported warnings. The others are only counted.

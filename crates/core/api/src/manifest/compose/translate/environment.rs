@@ -77,11 +77,16 @@ pub(super) fn with_inherited(cx: &Context<'_>, pairs: &Item) -> Item {
     pairs.with(Data::Map(found))
 }
 
+/// The file is optional, and does not exist.
+pub(super) fn is_skipped(cx: &Context<'_>, file: &Item) -> bool {
+    file["required"].is_false() && !cx.project.exists(&resolve(file["path"].or(file)))
+}
+
 fn read_file(cx: &Context<'_>, file: &Item, reader: &mut EnvReader<'_>) -> Result<(), String> {
-    let path = resolve(file["path"].or(file));
-    if file["required"].is_false() && !cx.project.exists(&path) {
+    if is_skipped(cx, file) {
         return Ok(());
     }
+    let path = resolve(file["path"].or(file));
     let text = cx.project.read_text(&path)?;
     let read = match file["format"].as_str() {
         "" => reader.read(&text),

@@ -8,6 +8,7 @@ use super::volumes::Volumes;
 use super::{
     command, container, dependencies, environment, health, image, lifecycle, network, placement, ports, resources, selection,
 };
+use crate::manifest::ENV_FILE;
 use crate::manifest::compose::loader::Merged;
 use crate::manifest::compose::model::{Data, Item, Report};
 use crate::manifest::compose::project::{Options, Project};
@@ -42,6 +43,9 @@ pub(crate) fn translate(project: &Project<'_>, options: &Options, merged: &Merge
         let mut out = service.item.with(Item::map([("namespace", merged.namespace.as_str().into())]));
         let unset_names = environment::translate(&cx, service, &mut out);
         needs.unset.extend(unset_fields(service, unset_names).map(|field| (service.name.to_owned(), field)));
+        if service["env_file"].children().any(|file| environment::is_skipped(&cx, file)) {
+            needs.unset.push((service.name.to_owned(), ENV_FILE.to_owned()));
+        }
         for part in PARTS {
             part(&cx, service, &mut out);
         }
