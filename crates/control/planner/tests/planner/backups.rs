@@ -69,7 +69,7 @@ fn the_first_target_protects_the_cluster_and_each_volume_without_an_own_choice()
 
 #[test]
 fn a_policy_is_not_lost_through_a_deletion() {
-    let mut world = World::running(with_policy(), 1);
+    let mut world = world();
     world.attempt(Command::DeleteDeployments { ids: vec![world.db()] }).unwrap();
     world.run_for(10);
     let (before, mut spec) = (world.state.clone(), with_policy());
