@@ -11,7 +11,8 @@ use ring_api::query::DeploymentQuery;
 use ring_types::{Kind, Permission};
 use serde_json::Value;
 
-use super::{identity, is_other_project, key, known_folders};
+use super::folders::{identity, key, known_folders};
+use super::services::is_other_project;
 use crate::commands::apply::loaded::ComposeProject;
 use crate::commands::apply::prepare::deployed::if_permitted;
 use crate::context::Context;
