@@ -82,7 +82,7 @@ impl Placer<'_> {
 
     /// Rejects a node if the data of a local volume is on another node. If none has a node yet, the volumes that other deployments
     /// mount together with them decide.
-    fn volume_elsewhere(&self, node: NodeId, deployment: &Deployment) -> Option<RejectionReason> {
+    pub(super) fn volume_elsewhere(&self, node: NodeId, deployment: &Deployment) -> Option<RejectionReason> {
         let holder = |volume: &Volume| volume.node.or_else(|| self.volumes.get(&volume.id).copied());
         let mut own =
             self.state.slot_volumes(deployment, self.slot).filter_map(|volume| Some((volume, holder(volume)?))).peekable();

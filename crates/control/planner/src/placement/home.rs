@@ -78,13 +78,17 @@ impl<'a> Placer<'a> {
         self.home.as_ref().is_none_or(|home| home.as_ref().is_ok_and(|home| home.node == node))
     }
 
-    /// The node of the published ports. The replica leaves it only if it is lost, or if a user has excluded it.
+    /// The node of the published ports. The replica leaves it only if it is lost, or if a user has excluded it or has put its
+    /// volumes elsewhere.
     fn address_home(&self, deployment: &Deployment) -> Option<Home> {
         let (node, spec) = (self.state.node(self.state.address_node(deployment)?)?, &deployment.spec);
         // A rebooting host returns with its address.
         let is_cordoned = !node.schedulable && node.drain.is_none_or(|drain| !drain.shutdown);
         let lacks_runtime = !has_runtime(node, spec.runtime) && node.outage(spec.runtime).is_none_or(|outage| outage.lost);
         if node.status == NodeStatus::Lost || is_cordoned || lacks_runtime || node.is_excluded(spec) {
+            return None;
+        }
+        if self.volume_elsewhere(node.id, deployment).is_some() {
             return None;
         }
         let port = spec.ports.first()?.published;

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use ring_planner::transfers::{CleanUp, check_destination, clean_up, next_transfers};
 use ring_state::{Command, TransferWork, may_run};
 use ring_types::TransferPhase::{self, Copying, Final, Stopping, Succeeded};
-use ring_types::{ExitOutcome, NodeStatus, RuntimeKind, Span, Specification, VolumeKind};
+use ring_types::{ExitOutcome, NodeStatus, Port, Protocol, RuntimeKind, Span, Specification, VolumeKind};
 
 use crate::data_world::mount;
 use crate::volume_world::{assert_refused, members, single};
@@ -23,6 +23,21 @@ fn restore(origin: &str) -> TransferWork {
         runtime: RuntimeKind::Docker,
         origin_namespace: None,
         replaces: false,
+    }
+}
+
+#[test]
+fn a_published_port_follows_the_data() {
+    let port = Port { published: 5432, target: 5432, host_ip: "0.0.0.0".to_owned(), protocol: Protocol::Tcp };
+    for is_move in [true, false] {
+        let mut world = World::running(Specification { ports: vec![port.clone()], ..single(&["data"]) }, 2);
+        let (before, to) = (world.state.clone(), world.idle_node());
+        let id = if is_move { world.start_move("data", to) } else { world.start_transfer("data", to, restore("data")) }.unwrap();
+        let names: Vec<_> = ring_state::consequences(&before, &world.state).iter().map(|one| one.name().to_string()).collect();
+        assert!(names.contains(&"address-moved:ns/db".to_owned()), "{names:?}");
+        world.pass(id, &PHASES);
+        assert_eq!(world.slots()[&0].node, to, "{}", world.message());
+        assert_eq!(world.state.address_node(world.state.deployment(world.db()).unwrap()), Some(to));
     }
 }
 

@@ -1,11 +1,12 @@
 //! The downtime of an update, and the addresses that it changes. They lose nothing, so they are only shown.
 
 use ring_types::ConsequenceKind::{AddressMoved, Downtime};
-use ring_types::{Consequence, Kind};
+use ring_types::{Consequence, Kind, Specification};
 
 use super::succession::Succession;
+use crate::commands::refusal::name_of;
 use crate::ingress::routes_of;
-use crate::{Deployment, Strategy};
+use crate::{Deployment, Node, Strategy};
 
 pub(super) fn of_update(step: &Succession<'_>, versions: &[&Deployment]) -> Vec<Consequence> {
     if step.old.spec.kind != Kind::Worker || step.is_rename() {
@@ -31,9 +32,12 @@ fn downtime(step: &Succession<'_>) -> Option<Consequence> {
 
 fn moved_port(step: &Succession<'_>) -> Option<Consequence> {
     let node = step.before.node(step.before.address_node(step.old)?)?;
-    let port = step.new.spec.ports.first().filter(|_| node.is_excluded(&step.new.spec))?.published;
-    let loss = format!("its port {port} leaves node '{}'", node.name);
-    Some(step.consequence(AddressMoved, loss, "give its clients the new address"))
+    port_leaves(&step.new.spec, node).filter(|_| node.is_excluded(&step.new.spec))
+}
+
+pub(super) fn port_leaves(spec: &Specification, node: &Node) -> Option<Consequence> {
+    let loss = format!("its port {} leaves node '{}'", spec.ports.first()?.published, node.name);
+    Some(Consequence::new(AddressMoved, name_of(spec), loss, "give its clients the new address"))
 }
 
 fn closed_addresses(step: &Succession<'_>, versions: &[&Deployment]) -> Vec<Consequence> {

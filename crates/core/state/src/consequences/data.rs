@@ -6,6 +6,7 @@ use std::path::Path;
 use ring_types::ConsequenceKind::{DataDeleted, DataHidden, Downtime, StartsEmpty};
 use ring_types::{Consequence, Kind, MountSpec, Permission, Specification, TransferKind, VolumeDriver, VolumeKind};
 
+use super::availability::port_leaves;
 use super::succession::Succession;
 use crate::commands::refusal::{full_name, name_of};
 use crate::{Deployment, SlotHome, State, Transfer};
@@ -203,6 +204,8 @@ pub(super) fn of_transfers(before: &State, after: &State) -> Vec<Consequence> {
             ));
         }
         for user in after.transfer_users(transfer).map(|user| user.deployment) {
+            let address = after.address_node(user).filter(|node| *node != transfer.node).and_then(|node| after.node(node));
+            found.extend(address.and_then(|node| port_leaves(&user.spec, node)));
             if user.spec.kind == Kind::Worker && after.has_running_instance(user) {
                 let loss = format!("it stops for the last step of the {}", transfer.kind());
                 found.push(Consequence::new(Downtime, name_of(&user.spec), loss, "it starts again by itself"));
