@@ -93,14 +93,14 @@ impl LocationArgs {
 }
 
 fn read_text(path: &Path) -> Result<String, CliError> {
-    let bytes = std::fs::read(path).map_err(|source| CliError::Read { path: path.to_owned(), source })?;
+    let bytes = ring_support::input::read(path).map_err(|source| CliError::Read { path: path.to_owned(), source })?;
     decode(bytes).map_err(|message| CliError::Config { path: path.to_owned(), message })
 }
 
 /// The parser of env files does not fit here, because it replaces variables, and its errors quote the line with the secret.
 fn parse_keys(text: &str) -> Result<BucketKeys, String> {
     let read = |wanted: &str| {
-        let assignments = text.lines().filter_map(|line| line.trim().trim_start_matches("export ").split_once('='));
+        let assignments = text.split(['\r', '\n']).filter_map(|line| line.trim().trim_start_matches("export ").split_once('='));
         let mut values =
             assignments.filter(|(name, _)| name.trim().eq_ignore_ascii_case(wanted)).map(|(_, value)| unquote(value));
         match (values.next(), values.next()) {

@@ -79,7 +79,7 @@ impl Target {
             return Trust::pinned(list).map_err(|error| CliError::Usage(error.to_string()));
         }
         let Some(path) = &self.api.ca_file else { return Ok(Trust::System) };
-        let pem = std::fs::read(path).map_err(|source| CliError::Read { path: path.clone(), source })?;
+        let pem = ring_support::input::read(path).map_err(|source| CliError::Read { path: path.clone(), source })?;
         Trust::authorities(&pem).map_err(|error| CliError::Config { path: path.clone(), message: error.to_string() })
     }
 

@@ -92,6 +92,7 @@ fn read_step(error: &io::Error) -> &'static str {
         io::ErrorKind::NotFound => "check the path",
         io::ErrorKind::PermissionDenied => "check the permissions of the file",
         io::ErrorKind::IsADirectory => "name a file in this directory",
+        io::ErrorKind::FileTooLarge => "check that the path names the right file",
         _ => "check that the file is readable",
     }
 }

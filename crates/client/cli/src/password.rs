@@ -1,8 +1,9 @@
 //! Reads passwords from a terminal, standard input or a file.
 
-use std::io::{self, BufRead, IsTerminal};
+use std::io::{self, BufRead, IsTerminal, Read};
 use std::path::Path;
 
+use ring_support::input;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
 use crate::error::CliError;
@@ -29,7 +30,7 @@ pub fn read_password(username: &str) -> Result<String, CliError> {
 fn read_line() -> Result<String, CliError> {
     let mut line = String::new();
     let failed = |error| CliError::Input("standard input", error);
-    let count = io::stdin().lock().read_line(&mut line).map_err(failed)?;
+    let count = io::stdin().lock().take(input::MAX_SETTINGS as u64).read_line(&mut line).map_err(failed)?;
     if count == 0 {
         return Err(failed(io::ErrorKind::UnexpectedEof.into()));
     }
@@ -42,7 +43,7 @@ fn read_line() -> Result<String, CliError> {
 /// # Errors
 /// [`CliError::Read`] if the file cannot be read, [`CliError::Config`] if it is empty or not text.
 pub fn password_file(path: &Path) -> Result<String, CliError> {
-    let bytes = std::fs::read(path).map_err(|source| CliError::Read { path: path.to_owned(), source })?;
+    let bytes = input::read(path).map_err(|source| CliError::Read { path: path.to_owned(), source })?;
     let text = text::decode(bytes).map_err(|message| CliError::Config { path: path.to_owned(), message })?;
     let text = text::without_line_ending(&text).to_owned();
     if text.is_empty() {

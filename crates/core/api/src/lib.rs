@@ -50,6 +50,9 @@ pub const SERVED_BY: &str = "ring-served-by";
 /// Maximum size of a request body in bytes.
 pub const MAX_BODY: usize = 4 << 20;
 
+/// Largest value of a secret in bytes.
+pub const MAX_SECRET: usize = 512 << 10;
+
 /// Default port of the REST API.
 pub const API_PORT: u16 = 3030;
 

@@ -29,7 +29,7 @@ pub struct ConfigFile {
 impl ConfigFile {
     /// Reads the file. A missing file counts as empty.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
-        let text = match std::fs::read_to_string(path) {
+        let text = match ring_support::input::read_to_string(path) {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
             Err(source) => return Err(ConfigError::Read { path: path.to_owned(), source }),

@@ -2,6 +2,7 @@
 
 pub mod files;
 pub mod http1;
+pub mod input;
 pub mod locks;
 pub mod quota;
 pub mod threads;

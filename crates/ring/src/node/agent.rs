@@ -12,6 +12,7 @@ use ring_cli::{AgentStart, ClusterJoin, NodeSettings};
 use ring_server::JoinRole;
 use ring_server::node::{AgentHost, JoinOptions, NodeError, host_name, join as join_cluster};
 use ring_server::pki::HostRecord;
+use ring_support::input;
 use ring_telemetry::{OutputSender, Telemetry};
 use ring_types::output::OutputBatch;
 use ring_types::{RuntimeKind, Span};
@@ -123,7 +124,8 @@ fn options(settings: &NodeSettings, args: ClusterJoin, role: JoinRole) -> anyhow
 
 /// Reads the join token from a file or standard input.
 pub(super) fn join_token(path: &Path) -> anyhow::Result<String> {
-    let text = if path == Path::new("-") { std::io::read_to_string(std::io::stdin()) } else { std::fs::read_to_string(path) };
+    let read_stdin = || std::io::read_to_string(input::read_at_most(std::io::stdin(), input::MAX_SETTINGS)?.as_slice());
+    let text = if path == Path::new("-") { read_stdin() } else { input::read_to_string(path) };
     let text = text.with_context(|| format!("--token-file: cannot read {}", path.display()))?;
     match text.trim() {
         "" => bail!("--token-file: {} is empty: write a token from `ring cluster token create` to it", path.display()),

@@ -1,6 +1,5 @@
 //! The commands `ring cluster snapshot inspect`, `list` and `restore`, and `ring cluster recover`.
 
-use std::fs;
 use std::io::{self, BufRead, IsTerminal};
 use std::path::Path;
 use std::process::ExitCode;
@@ -190,7 +189,9 @@ fn restore_snapshot(settings: &NodeSettings, args: &SnapshotRestore, invites: bo
 
 fn secret_key(settings: &NodeSettings, file: Option<&Path>) -> Result<SecretKey, Failure> {
     if let Some(file) = file {
-        let key = fs::read_to_string(file).map_err(anyhow::Error::from).and_then(|text| Ok(SecretKey::from_base64(&text)?));
+        let key = ring_support::input::read_to_string(file)
+            .map_err(anyhow::Error::from)
+            .and_then(|text| Ok(SecretKey::from_base64(&text)?));
         let hint = "use a copy of the file secret-key of a control node";
         return key.map_err(|error| (format!("cannot read the secret key in {}: {error}", file.display()), Some(hint)));
     }

@@ -2,7 +2,7 @@
 //!
 //! Each line of output is one line of a file: `<milliseconds since 1970> <source> <bytes>`. The source is `o` for standard output
 //! and `e` for standard error. `O` and `E` mark a part of a line that continues. The newest [`FILES`] files of about
-//! [`FILE_BYTES`] are kept, so at least the last 20 MiB of output are available. Files are never renamed, so that readers can
+//! [`FILE_BYTES`] are kept, so at least the last 20 MiB of such lines are available. Files are never renamed, so that readers can
 //! follow the numbers. Readers skip lines in other formats, which drivers use for their own data.
 
 mod follow;

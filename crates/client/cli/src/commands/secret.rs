@@ -1,13 +1,14 @@
 //! `ring secret`: secrets and the rotation of their data key.
 
 use std::collections::BTreeSet;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use ring_api::MAX_SECRET;
 use ring_api::client::Client;
 use ring_api::model::{Deployment, PutSecret, Secret};
 use ring_api::query::DeploymentQuery;
+use ring_support::input;
 use ring_types::{EnvValue, Kind, VolumeKind};
 
 use super::namespaced::List;
@@ -84,7 +85,8 @@ async fn create(context: &Context, args: Create) -> Result<Reply, CliError> {
     let value = match (args.value, &args.value_file) {
         (Some(value), _) => value.into_bytes(),
         (None, Some(path)) if path.as_os_str() != "-" => {
-            std::fs::read(path).map_err(|source| CliError::Read { path: path.to_owned(), source })?
+            let value = std::fs::File::open(path).and_then(|file| input::read_at_most(file, MAX_SECRET));
+            value.map_err(|source| CliError::Read { path: path.to_owned(), source })?
         }
         (None, _) => stdin_bytes()?,
     };
@@ -113,7 +115,7 @@ async fn running_users(client: &Client, secret: &Secret) -> Vec<String> {
 }
 
 pub(super) fn read_file(path: &Path) -> Result<String, CliError> {
-    std::fs::read_to_string(path).map_err(|source| CliError::Read { path: path.to_owned(), source })
+    input::read_to_string(path).map_err(|source| CliError::Read { path: path.to_owned(), source })
 }
 
 /// Reads text from standard input, without the last line ending.
@@ -123,7 +125,7 @@ pub(super) fn read_stdin() -> Result<String, CliError> {
 }
 
 fn stdin_bytes() -> Result<Vec<u8>, CliError> {
-    let mut bytes = Vec::new();
-    std::io::stdin().read_to_end(&mut bytes).map_err(|error| CliError::Input("standard input", error))?;
+    let bytes =
+        input::read_at_most(std::io::stdin(), input::MAX_SETTINGS).map_err(|error| CliError::Input("standard input", error))?;
     Ok(text::trim_piped(bytes))
 }

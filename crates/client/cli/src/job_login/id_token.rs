@@ -66,14 +66,16 @@ impl IdTokenSource {
     pub(super) fn job_secret(&self) -> Result<String, ClientError> {
         match self {
             Self::Variable(token) => Ok(token.clone()),
-            Self::File(path) => std::fs::read(path).map_err(|error| io_message(&error)).and_then(decode).map_err(|cause| {
-                // The message omits the path, because it can be a token in the wrong variable.
-                problem(
-                    ErrorCode::WrongLogin,
-                    format!("cannot read RING_ID_TOKEN_FILE: {cause}"),
-                    "check the path in this variable",
-                )
-            }),
+            Self::File(path) => {
+                ring_support::input::read(path.as_ref()).map_err(|error| io_message(&error)).and_then(decode).map_err(|cause| {
+                    // The message omits the path, because it can be a token in the wrong variable.
+                    problem(
+                        ErrorCode::WrongLogin,
+                        format!("cannot read RING_ID_TOKEN_FILE: {cause}"),
+                        "check the path in this variable",
+                    )
+                })
+            }
             Self::Runner { url, token } => Ok(format!("{url} {token}")),
         }
     }

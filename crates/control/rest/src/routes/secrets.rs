@@ -1,5 +1,6 @@
 //! Requests for secrets. The API never returns their values.
 
+use ring_api::MAX_SECRET;
 use ring_api::model::{self, PutSecret};
 use ring_api::query;
 use ring_ca::{ids, secrets};
@@ -12,9 +13,6 @@ use super::resource_openapi::Descriptions;
 use super::route_secrets;
 use crate::audit;
 use crate::error::{ApiError, Result};
-
-/// Largest value in bytes.
-const MAX_VALUE: usize = 512 << 10;
 
 impl Served for model::Secret {
     type Row = Secret;
@@ -73,8 +71,8 @@ pub(super) fn emptied(old: &ring_state::Secret, value: &[u8]) -> Option<Conseque
 }
 
 pub(super) fn check_value(state: &State, (namespace, name): (&Name, &Name), value: &[u8]) -> Result<()> {
-    if value.len() > MAX_VALUE {
-        let message = format!("the value has {} bytes, at most {MAX_VALUE} are allowed", value.len());
+    if value.len() > MAX_SECRET {
+        let message = format!("the value has {} bytes, at most {MAX_SECRET} are allowed", value.len());
         return Err(ApiError::violation("value", "secret.value", Rule::TooLarge, format!("secret '{name}': {message}")));
     }
     route_secrets::check_value(state, namespace, name, value)

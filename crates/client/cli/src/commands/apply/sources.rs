@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use ring_api::MAX_SECRET;
 use ring_api::manifest::client_fields::{BuildSecretFields, ClientFields, SecretEntry, SecretOrigin, WrittenBuild};
 use ring_api::manifest::{Manifest, Variables};
 use ring_types::{RuntimeKind, Specification, Violation};
@@ -12,8 +13,6 @@ use crate::commands::image_names::name_part;
 use crate::error::io_message;
 use crate::push::{Build, BuildSecret, SecretSource, is_remote_context};
 
-/// The limit of the server. A later rejection would leave some secrets changed.
-const MAX_SECRET: usize = 512 << 10;
 /// The start of a context that is the result of another build.
 const SERVICE: &str = "service:";
 

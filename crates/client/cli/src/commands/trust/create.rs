@@ -1,11 +1,11 @@
 //! `ring trust create`
 
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
 use ring_api::client::Client;
 use ring_api::model::{CreateTrustRule, TrustProvider, TrustRule};
+use ring_support::input;
 use ring_types::{Name, Span};
 
 use super::lines;
@@ -88,12 +88,11 @@ fn parse_claim(text: &str) -> Result<(String, String), &'static str> {
 
 /// Reads a file or standard input, without the white space around its text.
 pub(super) fn read_value(path: &Path) -> Result<String, CliError> {
-    let mut bytes = Vec::new();
-    if path == Path::new("-") {
-        std::io::stdin().read_to_end(&mut bytes).map_err(|error| CliError::Input("standard input", error))?;
+    let bytes = if path == Path::new("-") {
+        input::read_at_most(std::io::stdin(), input::MAX_SETTINGS).map_err(|error| CliError::Input("standard input", error))?
     } else {
-        bytes = std::fs::read(path).map_err(|source| CliError::Read { path: path.to_owned(), source })?;
-    }
+        input::read(path).map_err(|source| CliError::Read { path: path.to_owned(), source })?
+    };
     decode(bytes).map(|text| text.trim().to_owned()).map_err(|message| CliError::Config { path: path.to_owned(), message })
 }
 
