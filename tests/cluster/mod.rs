@@ -37,6 +37,7 @@ mod parallel_jobs;
 mod pipeline_inputs;
 mod pipelines;
 mod plan_and_output;
+mod printed_text;
 mod rebalance;
 pub(crate) mod recovery;
 mod releases;

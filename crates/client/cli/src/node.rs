@@ -16,7 +16,7 @@ use crate::backup_location::LocationArgs;
 use crate::error::CliError;
 use crate::format::{Format, ListFormatArgs, OutputArgs};
 use crate::globals::Globals;
-use crate::output::{Cell, ListView, ObjectView, Row, View as _, print_data, stdout_info};
+use crate::output::{Cell, ListView, ObjectView, Page, Row, print_data, print_page};
 use crate::value_parsers::key_value;
 
 /// A command that needs the server or the agent.
@@ -382,7 +382,7 @@ impl SnapshotList {
     /// # Errors
     /// [`CliError`] if the output cannot be written.
     pub fn show(&self, snapshots: Vec<StoredSnapshot>) -> Result<(), CliError> {
-        print_data(&ListView(snapshots).render(self.output.format(), stdout_info())?)
+        print_page(&Page::of_view(&ListView(snapshots), self.output.format())?)
     }
 }
 
@@ -452,7 +452,7 @@ impl SnapshotInspect {
     pub fn show(&self, report: &SnapshotReport) -> Result<(), CliError> {
         let format = self.output.format;
         if matches!(format, Format::Json | Format::Yaml) {
-            return print_data(&ObjectView(report).render(format, stdout_info())?);
+            return print_page(&Page::of_view(&ObjectView(report), format)?);
         }
         let facts = [
             ("cluster", report.cluster.clone()),

@@ -20,7 +20,7 @@ use crate::context::Context;
 use crate::error::{CliError, io_message};
 use crate::format::{Format, OutputArgs};
 use crate::host_checks::{Finding, HostChecks};
-use crate::output::{ListView, Reply, print_data, print_note, stdout_info};
+use crate::output::{ListView, Page, Reply, print_note, print_page};
 use crate::platform::Platform;
 
 /// `ring doctor`
@@ -57,7 +57,7 @@ pub(crate) async fn run(context: &Context, host: Option<&dyn HostChecks>, args: 
     if failed == 0 {
         return Ok(reply);
     }
-    print_data(&reply.text(stdout_info())?)?;
+    print_page(&Page::of(|terminal| reply.text(terminal))?)?;
     for line in &firewall {
         print_note(line);
     }

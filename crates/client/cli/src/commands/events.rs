@@ -12,8 +12,8 @@ use super::past::{Selection, namespace_warnings, unknown_names};
 use super::poll::poll;
 use crate::error::{CliError, Exit};
 use crate::format::{Format, OutputArgs};
-use crate::output::{ListView, Reply, print_or_fail};
-use crate::rows::{event_text, printable};
+use crate::output::{ListView, Reply, print_or_fail, printable};
+use crate::rows::event_text;
 use crate::time::format_time;
 use crate::value_parsers::enum_parser;
 

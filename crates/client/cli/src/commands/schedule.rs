@@ -14,7 +14,7 @@ use super::watch::show_list;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::format::{Format, ListArgs, OutputArgs};
-use crate::output::{ListView, ObjectView, Reply, View, print_data, stdout_info};
+use crate::output::{ListView, ObjectView, Page, Reply, print_data, print_page};
 use crate::time::parse_duration;
 
 /// `ring schedule`
@@ -124,7 +124,7 @@ async fn start_run(client: &Client, args: Run) -> Result<Reply, CliError> {
     let reply = client.run_schedule(schedule.id, &StartRun { environment: args.environment.into_iter().collect() }).await?;
     let watched: Vec<_> = reply.deployments.iter().map(|run| (run.id, format!("{}/{}", run.namespace, run.name))).collect();
     if args.output.format.is_for_programs() {
-        print_data(&ObjectView(reply).render(args.output.format, stdout_info())?)?;
+        print_page(&Page::of_view(&ObjectView(reply), args.output.format)?)?;
     } else {
         for (id, name) in &watched {
             print_data(&format!("run {name} created (id {id})"))?;

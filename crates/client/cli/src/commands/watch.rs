@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::poll::MAX_OUTAGE;
 use crate::error::{CliError, Exit};
 use crate::format::{Format, ListArgs};
-use crate::output::{ListView, LiveOutput, Reply, Row, View, stdout_info};
+use crate::output::{ListView, LiveOutput, Page, Reply, Row, View};
 
 /// Minimum time between two requests. Requests that wait for a change take longer.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -74,5 +74,5 @@ pub(super) async fn watch<V: View>(
 
 fn show<V: View>(live: &mut LiveOutput, known: Option<&V>, format: Format, problem: Option<&str>) -> Result<(), CliError> {
     let Some(known) = known else { return Ok(()) };
-    live.show(&known.render(format, stdout_info())?, problem)
+    live.show(&Page::of_view(known, format)?, problem)
 }

@@ -2,6 +2,7 @@
 
 use ring_types::Timestamp;
 
+use super::printable::printable;
 use crate::time::format_time;
 
 /// One cell of a table.
@@ -117,7 +118,7 @@ impl Cell {
 impl<T: Into<String>> From<T> for Cell {
     fn from(text: T) -> Self {
         // A line break in a message would break the table.
-        let text = text.into().split_whitespace().collect::<Vec<_>>().join(" ");
+        let text = printable(&text.into().split_whitespace().collect::<Vec<_>>().join(" "));
         Self { text, style: CellStyle::Plain, truncate: Truncate::Never }
     }
 }

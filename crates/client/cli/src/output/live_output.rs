@@ -2,7 +2,9 @@
 
 use std::io::{self, IsTerminal, Write};
 
-use super::print::{print_or_fail, print_warning, stdout_info, write_result};
+use super::page::Page;
+use super::print::{print_or_fail, print_warning, stdout_info, write_result, write_stdout};
+use super::printable::printable;
 use crate::error::CliError;
 use crate::format::Format;
 
@@ -38,7 +40,8 @@ impl LiveOutput {
     }
 
     /// Shows a version of the list, and a problem of the connection. Nothing happens if both are unchanged.
-    pub(crate) fn show(&mut self, text: &str, problem: Option<&str>) -> Result<(), CliError> {
+    pub(crate) fn show(&mut self, page: &Page, problem: Option<&str>) -> Result<(), CliError> {
+        let text = page.text();
         let (is_new, is_new_problem) = match &self.last_printed {
             Some((old, old_problem)) => (old != text, old_problem.as_deref() != problem),
             None => (true, problem.is_some()),
@@ -54,7 +57,7 @@ impl LiveOutput {
             }
             if is_new {
                 self.separator.filter(|_| self.last_printed.is_some()).map_or(Ok(()), print_or_fail)?;
-                print_or_fail(text)?;
+                write_stdout(text)?;
             }
         }
         self.last_printed = Some((text.to_owned(), problem.map(str::to_owned)));
@@ -78,7 +81,7 @@ impl LiveOutput {
 
 /// The lines that fit on the terminal. The last row stays free for the cursor.
 fn fit_height(text: &str, problem: Option<&str>, height: usize) -> Vec<String> {
-    let problem = problem.map(|problem| format!("no connection: {}", problem.replace('\n', " ")));
+    let problem = problem.map(|problem| format!("no connection: {}", printable(&problem.replace('\n', " "))));
     let max_rows = height.saturating_sub(1 + usize::from(problem.is_some())).max(2);
     let mut lines: Vec<_> = text.lines().map(str::to_owned).collect();
     if lines.len() > max_rows {

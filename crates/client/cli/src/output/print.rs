@@ -1,4 +1,4 @@
-//! Prints lines to standard output and standard error.
+//! Prints lines to standard output and standard error. Only the output of remote programs keeps its control characters.
 
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use owo_colors::{OwoColorize, Style};
 use ring_api::model::LogStream;
 
+use super::printable::{printable_lines, printable_message};
 use super::selection::with_options;
 use super::view::TerminalInfo;
 use crate::error::{CliError, Exit};
@@ -35,7 +36,11 @@ pub(crate) fn stdout_info() -> TerminalInfo {
 /// # Errors
 /// [`CliError::Output`] if the line cannot be written for another reason.
 pub fn print_data(line: &str) -> Result<(), CliError> {
-    match print_or_fail(line) {
+    ignore_closed(print_or_fail(line))
+}
+
+pub(super) fn ignore_closed(result: Result<(), CliError>) -> Result<(), CliError> {
+    match result {
         Err(CliError::OutputClosed) => Ok(()),
         other => other,
     }
@@ -46,6 +51,11 @@ pub fn print_data(line: &str) -> Result<(), CliError> {
 /// # Errors
 /// [`CliError::OutputClosed`] if the reader has closed standard output.
 pub fn print_or_fail(line: &str) -> Result<(), CliError> {
+    write_stdout(&printable_lines(line))
+}
+
+/// The line must be printable.
+pub(super) fn write_stdout(line: &str) -> Result<(), CliError> {
     let mut out = io::stdout().lock();
     write_result(out.write_all(line.as_bytes()).and_then(|()| out.write_all(b"\n")).and_then(|()| out.flush()))
 }
@@ -75,16 +85,22 @@ pub fn print_note(line: &str) {
 
 /// Prints a warning to standard error.
 pub(crate) fn print_warning(line: &str) {
-    let line = with_options(line);
-    if stderr_has_colour() {
-        print_stderr(&format!("{} {line}", "warning:".yellow().bold()));
-    } else {
-        print_stderr(&format!("warning: {line}"));
-    }
+    print_marked("warning:", Style::new().yellow().bold(), line);
+}
+
+/// Prints a message after a coloured word.
+pub(super) fn print_marked(word: &str, style: Style, line: &str) {
+    let word = if stderr_has_colour() { word.style(style).to_string() } else { word.to_owned() };
+    write_stderr(&format!("{word} {}", printable_message(&with_options(line))));
+}
+
+/// Prints a message whose commands need no further options.
+pub(crate) fn print_stderr(line: &str) {
+    write_stderr(&printable_message(line));
 }
 
 /// Ignores errors, because a closed standard error does not change the result.
-pub(crate) fn print_stderr(line: &str) {
+fn write_stderr(line: &str) {
     let _ = writeln!(io::stderr().lock(), "{line}");
 }
 
@@ -104,20 +120,17 @@ pub fn print_error_message(message: &str, hint: Option<&str>, exit: Exit) -> Exi
 }
 
 fn print_report(failure: &ErrorReport) {
-    let colour = stderr_has_colour();
     // A canary that waits for its promotion is the requested result, although the command has not succeeded yet.
     let (word, style) = match failure.exit {
         Exit::AwaitsPromotion => ("paused:", Style::new().yellow().bold()),
         _ => ("error:", Style::new().red().bold()),
     };
-    let word = if colour { word.style(style).to_string() } else { word.to_owned() };
-    print_stderr(&format!("{word} {}", with_options(&failure.message)));
+    print_marked(word, style, &failure.message);
     for detail in &failure.details {
         print_stderr(&format!("  {detail}"));
     }
     if let Some(hint) = &failure.hint {
-        let word = if colour { "hint:".cyan().to_string() } else { "hint:".to_owned() };
-        print_stderr(&format!("{word} {}", with_options(hint)));
+        print_marked("hint:", Style::new().cyan(), hint);
     }
 }
 

@@ -5,9 +5,10 @@ use std::io;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use owo_colors::OwoColorize;
+use owo_colors::Style;
 
-use super::print::{print_note, stderr_has_colour};
+use super::print::{print_marked, print_note};
+use super::printable::printable;
 
 /// Rows of the terminal that stay free.
 const FREE_ROWS: usize = 4;
@@ -79,8 +80,8 @@ impl ProgressDisplay {
 
     /// Prints a permanent result above the rows.
     pub(crate) fn print_result(&self, text: &str, success: bool) {
-        let line = if self.terminal { format!("{} {text}", result_mark(success)) } else { text.to_owned() };
-        self.suspend(|| print_note(&line));
+        let (mark, style) = if success { ("✓", Style::new().green()) } else { ("✗", Style::new().red()) };
+        self.suspend(|| if self.terminal { print_marked(mark, style, text) } else { print_note(text) });
     }
 
     /// Hides the rows while `print` runs.
@@ -116,17 +117,8 @@ fn layout(rows: &[String], foot: Option<&str>, (height, width): (usize, usize)) 
     let all = rows.iter().take(max_rows).map(String::as_str).chain(more.as_deref()).chain(foot);
     // One column stays free, because some terminals wrap after the last one.
     let columns = width.saturating_sub(MARGIN + 1);
-    let cut = |row: &str| row.replace('\n', " ").chars().take(columns).collect::<String>();
+    let cut = |row: &str| printable(&row.replace('\n', " ")).chars().take(columns).collect::<String>();
     all.map(cut).collect::<Vec<_>>().join(&format!("\n{}", " ".repeat(MARGIN)))
-}
-
-fn result_mark(success: bool) -> String {
-    match (stderr_has_colour(), success) {
-        (true, true) => "✓".green().to_string(),
-        (true, false) => "✗".red().to_string(),
-        (false, true) => "✓".to_owned(),
-        (false, false) => "✗".to_owned(),
-    }
 }
 
 #[cfg(test)]

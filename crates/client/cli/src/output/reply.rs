@@ -2,7 +2,8 @@
 
 use std::process::ExitCode;
 
-use super::print::{print_data, print_error, print_note, print_warning, stdout_info};
+use super::page::{Page, print_page};
+use super::print::{print_error, print_note, print_warning};
 use super::view::{TerminalInfo, View};
 use crate::error::CliError;
 use crate::format::Format;
@@ -93,7 +94,7 @@ pub(crate) fn print_reply(reply: &Reply) -> ExitCode {
     for line in &reply.warnings {
         print_warning(line);
     }
-    let printed = reply.text(stdout_info()).and_then(|text| if text.is_empty() { Ok(()) } else { print_data(&text) });
+    let printed = Page::of(|terminal| reply.text(terminal)).and_then(|page| print_page(&page));
     for line in &reply.notes {
         print_note(line);
     }

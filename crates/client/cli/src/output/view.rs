@@ -9,6 +9,7 @@ use ring_types::RestartPolicy;
 use serde::Serialize;
 
 use super::cell::{Cell, CellStyle};
+use super::printable::printable;
 use super::table_width::TableCells;
 use crate::amounts::{exact_memory, is_memory_field};
 use crate::error::CliError;
@@ -206,10 +207,10 @@ fn write(node: &Node, depth: usize, lines: &mut Vec<String>) {
     let indent = "  ".repeat(depth);
     for entry in entries {
         if let Some(text) = scalar(&entry.value) {
-            lines.push(format!("{indent}{:<width$}  {text}", entry.key));
+            lines.push(after_label(&format!("{indent}{:<width$}  ", printable(&entry.key)), &text));
             continue;
         }
-        lines.push(format!("{indent}{}", entry.key));
+        lines.push(format!("{indent}{}", printable(&entry.key)));
         match &entry.value.value {
             Value::List(items) => items.iter().for_each(|item| write_item(item, depth + 1, lines)),
             _ => write(&entry.value, depth + 1, lines),
@@ -217,10 +218,16 @@ fn write(node: &Node, depth: usize, lines: &mut Vec<String>) {
     }
 }
 
+/// Further lines of a value get a margin, so that they cannot look like fields.
+fn after_label(label: &str, text: &str) -> String {
+    let margin = format!("\n{}| ", " ".repeat(label.chars().count().saturating_sub(2)));
+    format!("{label}{}", text.lines().collect::<Vec<_>>().join(&margin))
+}
+
 fn write_item(item: &Node, depth: usize, lines: &mut Vec<String>) {
     let indent = "  ".repeat(depth);
     if let Some(text) = scalar(item) {
-        lines.push(format!("{indent}- {text}"));
+        lines.push(after_label(&format!("{indent}- "), &text));
         return;
     }
     let start = lines.len();

@@ -26,7 +26,7 @@ pub(crate) use cluster::NodeRow;
 pub(crate) use deployment::{DeploymentView, deployment_summary, status_word};
 pub(crate) use instance::{InstanceRow, exit_text};
 pub(crate) use node_details::NodeView;
-pub(crate) use problems::{event_text, printable, problem_list};
+pub(crate) use problems::{event_text, problem_list};
 pub(crate) use release::release_title;
 pub(crate) use usage::{UsageRow, latency};
 pub(crate) use volume::{VolumeRow, transfer_subject, volume_problems};

@@ -2,13 +2,8 @@
 
 use ring_api::model::{OpenProblem, Silence, TimelineEvent};
 
-use crate::output::{Cell, Row};
+use crate::output::{Cell, Row, printable};
 use crate::time::{format_age, format_time, now};
-
-/// Programs and clients write parts of these texts, and must not control the terminal.
-pub(crate) fn printable(text: &str) -> String {
-    text.chars().flat_map(|c| if c.is_control() { c.escape_default().collect() } else { vec![c] }).collect()
-}
 
 pub(crate) fn problem_list(problems: &[OpenProblem]) -> String {
     if problems.is_empty() {

@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::commands::wait::WaitEnd;
 use crate::error::CliError;
 use crate::format::Format;
-use crate::output::{Cell, ListView, ObjectView, Row, View, print_data, print_note, stdout_info};
+use crate::output::{Cell, ListView, ObjectView, Page, Row, print_data, print_note, print_page};
 
 /// Returns whether the command prints only its result to standard output.
 pub(super) const fn has_result(format: Option<Format>) -> bool {
@@ -76,8 +76,8 @@ pub(super) fn print_result(format: Option<Format>, reply: &ApplyReply, end: &Wai
         all.iter_mut().filter(|applied| full_name(applied) == *name).for_each(|applied| applied.warnings.push(warning.clone()));
     }
     let deployments: Vec<_> = all.iter().map(|applied| AppliedDeployment { applied, deployment: state(applied) }).collect();
-    let text = if format == Format::Name {
-        ListView(deployments).render(format, stdout_info())?
+    let page = if format == Format::Name {
+        Page::of_view(&ListView(deployments), format)?
     } else {
         let (status, message) = end.release.as_ref().map(|release| (release.status, release.message.as_str())).unzip();
         let with_end = |applied| ReleaseResult { applied, status, message, rollback: end.rollback.as_ref() };
@@ -89,9 +89,9 @@ pub(super) fn print_result(format: Option<Format>, reply: &ApplyReply, end: &Wai
             revision: reply.revision,
             release,
         };
-        ObjectView(result).render(format, stdout_info())?
+        Page::of_view(&ObjectView(result), format)?
     };
-    if text.is_empty() { Ok(()) } else { print_data(&text) }
+    print_page(&page)
 }
 
 pub(super) fn full_name(applied: &Applied) -> String {

@@ -22,8 +22,7 @@ use crate::commands::poll::poll;
 use crate::completion::{NamesOf, names};
 use crate::context::Context;
 use crate::error::CliError;
-use crate::output::{Reply, print_note};
-use crate::rows::printable;
+use crate::output::{Reply, print_note, printable};
 use crate::time::{format_duration, now};
 
 /// Marks the hosts that `--all` has not reached. The boot deletes it.

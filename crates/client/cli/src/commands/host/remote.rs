@@ -12,8 +12,7 @@ use tokio::process::Child;
 use super::facts::{Facts, Flag, Identity};
 use super::ssh::{Access, Ssh};
 use crate::error::CliError;
-use crate::output::print_note;
-use crate::rows::printable;
+use crate::output::{print_note, printable};
 
 /// The folder of the uploaded program. `/tmp` and `/run` can forbid programs.
 pub(super) const STAGED_DIR: &str = "/usr/local/lib/ring/staged";

@@ -15,8 +15,8 @@ use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteEx
 use tokio::process::{Child, Command};
 
 use crate::error::{CliError, io_message};
+use crate::output::printable;
 use crate::password::{password_file, read_password};
-use crate::rows::printable;
 
 /// The exit code of `ssh` for its own errors.
 const SSH_FAILED: i32 = 255;

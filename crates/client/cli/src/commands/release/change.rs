@@ -13,7 +13,7 @@ use crate::commands::wait::{Until, Wait};
 use crate::error::CliError;
 use crate::format::{Format, OutputArgs};
 use crate::losses::{planned_line, print_consequences};
-use crate::output::{Reply, View, print_data, print_warning, stdout_info};
+use crate::output::{Page, Reply, print_page, print_warning};
 use crate::resolve::Named;
 use crate::time::{format_time, parse_duration};
 
@@ -150,7 +150,7 @@ async fn report(
     if !args.wait {
         return Ok(Reply::view(view, format));
     }
-    let print = |view: &ChangesView<ReleaseReply>, format: Format| print_data(&view.render(format, stdout_info())?);
+    let print = |view: &ChangesView<ReleaseReply>, format: Format| print_page(&Page::of_view(view, format)?);
     if !format.is_for_programs() {
         print(&view, format)?;
     }

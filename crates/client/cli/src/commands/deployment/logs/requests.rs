@@ -9,9 +9,9 @@ use crate::amounts::counted;
 use crate::commands::deployment::lookup::find_in;
 use crate::commands::past::{incomplete, split_names, unknown_names};
 use crate::error::CliError;
-use crate::output::Reply;
+use crate::output::{Reply, printable};
 use crate::resolve::short_id;
-use crate::rows::{latency, printable};
+use crate::rows::latency;
 use crate::time::format_time;
 
 pub(super) async fn run(

@@ -21,8 +21,7 @@ use crate::commands::poll::poll;
 use crate::config::edit;
 use crate::context::{Context, Target};
 use crate::error::CliError;
-use crate::output::{Reply, print_note};
-use crate::rows::printable;
+use crate::output::{Reply, print_note, printable};
 
 /// The time in which new nodes learn the keys of each other.
 const TUNNEL_TIME: Span = Span::seconds(10);
