@@ -10,6 +10,7 @@ use crate::cluster::lossy_proxy::LossyProxy;
 
 /// Returns `ring` with the settings of a pipeline: a separate API token and no configuration file.
 fn pipeline_cli(cluster: &Cluster, dir: &Path) -> RingCli {
+    cluster.allow_processes().unwrap();
     let scopes = ["-s", "deployments:read", "-s", "deployments:write", "-s", "namespaces:write"];
     let token = cluster.cli().ok(["token", "create", "ci"].into_iter().chain(scopes)).unwrap();
     assert!(token.starts_with("ring_pat_"), "{token}");

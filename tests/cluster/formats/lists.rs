@@ -18,6 +18,8 @@ fn may_change(kind: &str, object: &Value, path: &str) -> bool {
         (_, "version" | "message" | "instances.message") => true,
         // The fixture has further writes after its lists.
         ("namespace", "deployments" | "secrets") => true,
+        // The migration raises a namespace with processes. Its effective level has to stay.
+        ("namespace", "security") => object["security"].is_null(),
         ("token", "last_used_at") => true,
         // The migration schedules the snapshots of a cluster that has none.
         ("backup target", "snapshots" | "snapshot_pending") => object["snapshots"].is_null(),

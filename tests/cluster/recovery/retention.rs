@@ -71,6 +71,7 @@ fn neither_a_rollback_nor_an_apply_shortens_the_retention_at_once() {
     assert!(shop.ok("deployment inspect test/db -o json").contains("\"last\": 30"));
     shop.back_up_on_schedule(shop.cluster.cli(), policy(30));
 
+    shop.cluster.allow_processes().unwrap();
     let token = shop.cluster.ring("token create ci --scope deployments:write --scope deployments:read -n test").unwrap();
     let pipeline = shop.cluster.cli().clone().env("RING_TOKEN", token.trim());
     let (_, applied) = shop.back_up_on_schedule(&pipeline, policy(1));

@@ -10,6 +10,7 @@ use crate::cluster::secret_leaks::{SearchText, files};
 
 /// Applies a release with a job that waits for its gate, and waits for its first line.
 fn start_migration(scene: &Scene, cli: &RingCli, name: &str, code: u8) -> (Process, Gate) {
+    scene.cluster.allow_processes().unwrap();
     let gate = Gate::new(&scene.dir.path().join(name)).unwrap();
     let mut release = manifest([gate.job(name, Runtime::Process, code)]);
     release["release"] = name.into();

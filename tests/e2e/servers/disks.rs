@@ -132,7 +132,7 @@ fn the_hint_of_an_accidental_init_brings_the_node_back(control: &Server) {
     control.ok("systemctl stop ring-server && mkdir /bare && mount --bind /bare /var/lib/ring").unwrap();
     let init = format!("ring cluster init --advertise {} >init.log 2>&1 &", control.ip());
     control
-        .ok(&format!("{init} until grep -q 'for a node' init.log; do kill -0 $! || exit; sleep 0.2; done; kill $!; wait"))
+        .ok(&format!("{init} until grep -q 'To log in' init.log; do kill -0 $! || exit; sleep 0.2; done; kill $!; wait"))
         .unwrap();
     control.ok("umount --lazy /var/lib/ring").unwrap();
     assert!(control.run("ring doctor").unwrap().stdout.contains("has the data of cluster"));

@@ -117,7 +117,7 @@ fn set_up(server: &Server, command: &str, ready: &str, unit: &str) {
 /// Creates a cluster, and logs root in.
 fn found(server: &Server) {
     let init = format!("RING_ADMIN_PASSWORD={PASSWORD} ring cluster init --advertise {}", server.ip());
-    set_up(server, &init, "grep 'for a node' setup.log", "ring-server");
+    set_up(server, &init, "grep 'To log in' setup.log", "ring-server");
     log_in(server, server);
 }
 

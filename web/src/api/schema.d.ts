@@ -168,6 +168,7 @@ export interface components {
             revoke_tokens?: boolean;
         };
         ChangeUser: {
+            namespaces?: string[] | null;
             password?: string | null;
             revoke_tokens?: boolean;
             role?: components["schemas"]["Role"] | null;
@@ -191,6 +192,7 @@ export interface components {
             member: number;
             members: components["schemas"]["Member"][];
             nodes: components["schemas"]["NodeCounts"];
+            privileged_namespaces?: string[];
             quorum: boolean;
             revision: number;
             server_version?: string;
@@ -329,6 +331,7 @@ export interface components {
             ttl?: components["schemas"]["Duration"] | null;
         };
         CreateUser: {
+            namespaces?: string[];
             password: string;
             role?: components["schemas"]["Role"];
             username: string;
@@ -360,6 +363,18 @@ export interface components {
             bytes: number;
             gaps?: components["schemas"]["LogSearchGap"][];
             instances: number;
+        };
+        DeletedUser: {
+            revision: number;
+            revoked_tokens: string[];
+        };
+        DeletedWorker: {
+            data: string[];
+            image: string;
+            name: string;
+            namespace: string;
+            release?: string | null;
+            variables: string[];
         };
         Delivery: {
             at: components["schemas"]["Timestamp"];
@@ -1884,6 +1899,7 @@ export interface components {
         User: {
             created_at?: components["schemas"]["Timestamp"] | null;
             id: components["schemas"]["Id"];
+            namespaces?: string[];
             role: components["schemas"]["Role"];
             updated_at?: components["schemas"]["Timestamp"] | null;
             username: string;

@@ -52,6 +52,7 @@ pub(crate) fn parse(line: &[OsString]) -> Result<Cli, clap::Error> {
         }
         _ => Err(error),
     })?;
+    namespace_option::reject_unused(&matches)?;
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut tree))
 }
 

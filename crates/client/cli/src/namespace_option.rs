@@ -1,14 +1,17 @@
-//! Accepts `-n` in every command, and before the command.
+//! Accepts `-n` before the command, and explains it to commands without a namespace.
 //!
 //! A global option of clap has one type. But `-n` is a single name in some commands, and a list in others.
 
 use std::ffi::OsString;
 
-use clap::{Arg, ArgAction, Command};
+use clap::error::ErrorKind;
+use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use crate::completion::{NamesOf, names};
 
-/// Adds `-n` without effect to all commands that have no such option. Only the main help shows it.
+const UNUSED: &str = "unused_namespace";
+
+/// Adds `-n` to all commands that have no such option, so that [`reject_unused`] can explain it. Only the main help shows it.
 pub(crate) fn add_to(root: Command) -> Command {
     root.arg(option()).mut_subcommands(add_hidden)
 }
@@ -20,13 +23,24 @@ fn add_hidden(command: Command) -> Command {
 }
 
 fn option() -> Arg {
-    Arg::new("unused_namespace")
+    Arg::new(UNUSED)
         .short('n')
         .long("namespace")
         .value_name("NAMESPACE")
         .action(ArgAction::Append)
-        .help("Namespace for the command; without effect if the help of the command does not list -n")
+        .help("Namespace for the command, if its help lists -n")
         .add(names(NamesOf::Namespaces))
+}
+
+/// A user who writes `-n` expects a limit, so a command that cannot keep it must not run.
+pub(crate) fn reject_unused(matches: &ArgMatches) -> Result<(), clap::Error> {
+    let levels = std::iter::successors(Some(("ring", matches)), |(_, level)| level.subcommand());
+    if !levels.clone().any(|(_, level)| level.ids().any(|id| id == UNUSED)) {
+        return Ok(());
+    }
+    let command = levels.map(|(name, _)| name).collect::<Vec<_>>().join(" ");
+    let message = format!("`{command}` has no option -n, so nothing was done; remove it, or see: {command} --help\n");
+    Err(clap::Error::raw(ErrorKind::UnknownArgument, message))
 }
 
 /// Moves each `-n` that precedes the last word of the command behind this word. `None` if the line names no complete command.
@@ -67,6 +81,18 @@ mod tests {
             assert_eq!(move_to_command(&command(), &words(line)), Some(words(moved)));
         }
         assert_eq!(move_to_command(&command(), &words("ring -n a get pods")), None);
+    }
+
+    #[test]
+    fn the_option_works_or_is_an_error() {
+        let parse = |line: &str| crate::args::parse(&line.split(' ').map(OsString::from).collect::<Vec<_>>()).map(drop);
+        for line in ["ring nodes -n a", "ring -n a user delete bob", "ring cluster -na token create", "ring -n a dev"] {
+            let error = parse(line).unwrap_err().to_string();
+            assert!(error.contains("has no option -n"), "{line}: {error}");
+        }
+        for line in ["ring -n a ps", "ring user create -u bob -n a", "ring nodes"] {
+            parse(line).unwrap();
+        }
     }
 
     #[test]

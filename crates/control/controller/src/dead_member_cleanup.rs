@@ -79,7 +79,12 @@ fn longest_silent(status: &StoreStatus, leading_for: Duration) -> Option<(Member
 /// Builds the removal command with its entry for the audit log.
 fn removal_command(id: MemberId, by: String) -> Command {
     let note = AuditContext::for_system("member.delete", "server.members.remove_dead_after", by);
-    Command::Audited(Box::new(AuditedCommand { accepted: None, note, command: Box::new(Command::RemoveMember { id }) }))
+    Command::Audited(Box::new(AuditedCommand {
+        author: None,
+        accepted: None,
+        note,
+        command: Box::new(Command::RemoveMember { id }),
+    }))
 }
 
 #[async_trait]

@@ -39,8 +39,12 @@ async fn start_drain(context: &SessionContext, node: NodeId, request: &LeaveRequ
     let update = NodeUpdate { drain: Some(within), until_return: true, shutdown: request.shutdown, ..NodeUpdate::new(node) };
     let by = if request.shutdown { "shutdown of the host" } else { "server.agent.drain_on_stop" };
     let note = AuditContext::for_system("node.update", by, served_by);
-    let command =
-        Command::Audited(Box::new(AuditedCommand { accepted: None, note, command: Box::new(Command::UpdateNode(update)) }));
+    let command = Command::Audited(Box::new(AuditedCommand {
+        author: None,
+        accepted: None,
+        note,
+        command: Box::new(Command::UpdateNode(update)),
+    }));
     let done = context.store.propose(RequestId::NONE, command).await.map_err(|e| undecided(e.to_string()))?;
     if let Reply::Refused(refusal) = done.reply {
         return Err(LeaveReply { refused: refusal.to_string(), ..LeaveReply::default() });

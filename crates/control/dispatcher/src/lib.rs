@@ -58,7 +58,7 @@ pub use peers::Peers;
 pub use provision::stored_images;
 pub use removals::{Readers, Removals};
 pub use request_error::AgentRequestError;
-pub use security::SecurityPolicy;
+pub use security::{Clearance, SecurityPolicy};
 pub use service::AgentApi;
 pub use session_context::SessionContext;
 pub use session_registry::SessionRegistry;

@@ -49,6 +49,7 @@ mod tests {
         let shop = Namespace {
             name: name("shop"),
             security: None,
+            keeps_host_access: false,
             job_retention: None,
             network: false,
             created_at: Timestamp(1),

@@ -32,11 +32,17 @@ pub(super) async fn reset_password(
         username: None,
         password_hash: Some(request.password_hash.clone()),
         role: None,
+        namespaces: Vec::new(),
+        all_namespaces: false,
         revoke_tokens: false,
         expected_version: None,
     };
-    let audited =
-        AuditedCommand { accepted: None, note: note(&state, store, by, from), command: Box::new(Command::UpdateUser(update)) };
+    let audited = AuditedCommand {
+        author: None,
+        accepted: None,
+        note: note(&state, store, by, from),
+        command: Box::new(Command::UpdateUser(update)),
+    };
     let done = store.propose(ids::random_request_id(), Command::Audited(Box::new(audited))).await;
     let done = done.map_err(|error| Status::unavailable(error.to_string()))?;
     if let Reply::Refused(refusal) = &done.reply {

@@ -17,7 +17,7 @@ use ring_state::{
 use ring_store::Committed;
 use ring_types::{Accepted, Consequence, ConsequenceKind, Name, RequestId, Rule};
 
-use super::auth::Caller;
+use super::auth::{Caller, check_command};
 use super::error::{ApiError, Result};
 use super::limit::Weight;
 use super::{App, audit, telemetry};
@@ -25,14 +25,14 @@ use super::{App, audit, telemetry};
 /// Longest idempotency key in bytes.
 const MAX_KEY: usize = 255;
 
-/// The id, the audit note, the weight and the accepted losses of a request. Requests of one caller with the same
+/// The id, the audit note, the weight, the accepted losses and the caller of a request. Requests of one caller with the same
 /// `Idempotency-Key`, route and losses have the same id.
 #[derive(Clone)]
-pub(super) struct RequestContext(pub(super) RequestId, pub(super) Arc<AuditContext>, Weight, Accepted);
+pub(super) struct RequestContext(pub(super) RequestId, pub(super) Arc<AuditContext>, Weight, Accepted, Option<Caller>);
 
 impl RequestContext {
     pub(super) fn new(id: RequestId, note: Arc<AuditContext>) -> Self {
-        Self(id, note, Weight::ONE, Accepted::default())
+        Self(id, note, Weight::ONE, Accepted::default(), None)
     }
 
     /// For a route or a parameter whose purpose is this loss.
@@ -52,7 +52,8 @@ impl RequestContext {
 
     fn audited(&self, command: Command) -> Command {
         let (note, accepted) = (AuditContext::clone(&self.1), Some(self.3.clone()));
-        Command::Audited(Box::new(AuditedCommand { note, command: Box::new(command), accepted }))
+        let author = self.4.as_ref().map(Caller::actor).filter(|actor| *actor != note.user);
+        Command::Audited(Box::new(AuditedCommand { note, command: Box::new(command), accepted, author }))
     }
 
     /// An id for a second command or an object of the same request.
@@ -69,17 +70,18 @@ impl FromRequestParts<App> for RequestContext {
         let length = parts.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
         let weight = Weight::of_body(length.unwrap_or_default());
         let accepted = accepted_losses(parts)?;
+        let caller = parts.extensions.get::<Caller>().cloned();
         let Some(key) = parts.headers.get(IDEMPOTENCY_KEY) else {
-            return Ok(Self(ids::ordered_request_id(), note, weight, accepted));
+            return Ok(Self(ids::ordered_request_id(), note, weight, accepted, caller));
         };
         if key.is_empty() || key.len() > MAX_KEY {
             let detail = format!("Idempotency-Key must have 1 to {MAX_KEY} bytes");
             return Err(ApiError::new(ErrorCode::RequestIdempotencyKey, detail));
         }
-        let user = parts.extensions.get::<Caller>().map(|caller| caller.user.id.0.into_bytes()).unwrap_or_default();
+        let user = caller.as_ref().map(|caller| caller.user.id.0.into_bytes()).unwrap_or_default();
         // The log remembers a refusal, so the repetition that accepts the losses has to be another request.
         let route = format!("{} {} {accepted}", parts.method, route(&parts.uri));
-        Ok(Self(ids::request_id(&[b"api", &user, route.trim_end().as_bytes(), key.as_bytes()]), note, weight, accepted))
+        Ok(Self(ids::request_id(&[b"api", &user, route.trim_end().as_bytes(), key.as_bytes()]), note, weight, accepted, caller))
     }
 }
 
@@ -97,6 +99,9 @@ fn route(target: &Uri) -> &str {
 impl App {
     async fn propose(&self, request: &RequestContext, command: Command) -> Result<Committed> {
         let _waiting = self.writes().enter(request.2);
+        if let Some(caller) = &request.4 {
+            Box::pin(check_command(self, caller, request.0, &command)).await?;
+        }
         Ok(telemetry::propose(&self.store, request.0, request.audited(command)).await?)
     }
 
@@ -142,7 +147,7 @@ impl App {
         let done = self.propose(request, build(state)?).await?;
         match done.reply {
             Reply::Refused(refusal) if refusal.code == RefusalCode::Stale => {
-                let again = RequestContext(request.derive_id("sealed-again"), request.1.clone(), request.2, request.3.clone());
+                let again = RequestContext { 0: request.derive_id("sealed-again"), ..request.clone() };
                 let state = self.store.read().await?;
                 self.commit(&again, build(&state)?).await
             }

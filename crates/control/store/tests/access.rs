@@ -39,6 +39,7 @@ fn revoke(n: u128) -> Command {
         action: "token.revoke".into(),
     };
     Command::Audited(Box::new(AuditedCommand {
+        author: None,
         accepted: None,
         note,
         command: Box::new(Command::RevokeTokens { ids: vec![id(n)] }),

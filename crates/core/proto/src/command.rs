@@ -2,9 +2,9 @@
 
 use ring_state::{
     Action, ApplyConfig, ApplyDeployment, ApplySecret, AuditedCommand, CaConfirm, CaStep, Command, CreateVolume, EnrolMember,
-    EnrolNode, Entry, LostRuntime, MigrationRequest, NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate, PlacementNote,
-    PlainCommand, Rebalance, Rekey, RekeyedValue, ReplaceDeployment, RunSchedule, SealedValue, TokenRotation, TokenUse,
-    UserUpdate,
+    EnrolNode, Entry, LostRuntime, MigrationRequest, NewCa, NewDataKey, NewIncarnation, NewUser, NodeChange, NodeUpdate,
+    PlacementNote, PlainCommand, Rebalance, Rekey, RekeyedValue, ReplaceDeployment, RunSchedule, SealedValue, TokenRotation,
+    TokenUse, UserUpdate,
 };
 use ring_types::Accepted;
 
@@ -18,7 +18,8 @@ message! {
     RunSchedule => RunSchedule { id, run, environment }
     EnrolNode => EnrolNode { token, node, name, member, labels }
     EnrolMember => EnrolMember { token, name, address, api_address }
-    UserUpdate => UserUpdate { id, username, password_hash, role, revoke_tokens, expected_version }
+    NewUser => NewUser { id, username, password_hash, role, namespaces }
+    UserUpdate => UserUpdate { id, username, password_hash, role, namespaces, all_namespaces, revoke_tokens, expected_version }
     TokenRotation => TokenRotation { id, hash }
     TokenUse => TokenUse { token, at }
     NodeChange => NodeChange { node, epoch, status, held, silent_since }
@@ -27,7 +28,7 @@ message! {
     PlacementNote => PlacementNote { deployment, failure }
     Rebalance => Rebalance { moves, within }
     MigrationRequest => Relocation { instance, to }
-    AuditedCommand => AuditedCommand { note, command, accepted }
+    AuditedCommand => AuditedCommand { note, command, accepted, author }
     Accepted => AcceptedLosses { names }
     NewCa => NewCa { certificate, key_sealed }
     CaConfirm => CaConfirm { rotation, phase, members, nodes }
@@ -41,7 +42,7 @@ message! {
 oneof! {
     Command => Command in command {
         values {
-            Bootstrap, UpdateUser, CreateToken, CreateJoinToken, EnrolNode, EnrolMember, UpdateNode, CreateVolume,
+            Bootstrap, CreateUser, UpdateUser, CreateToken, CreateJoinToken, EnrolNode, EnrolMember, UpdateNode, CreateVolume,
             Audited, BeginGeneration, ConfirmCa, Hook, Rebalance, Reseal, RestartDeployment, RollbackDeployment, RotateCa, RotateDataKey, RotateToken, StepCa,
             RerunFailed, RunSchedule, Ingress, LoseRuntime, Host, Transfer, Backup, Image, Plain, Release, Trust,
             Problems,
@@ -67,7 +68,6 @@ oneof! {
             PutConfig { id, namespace, name, data, binary, labels, create },
             DeleteConfig { id, force },
             DeleteVolume { id, force },
-            CreateUser { id, username, password_hash, role },
             DeleteUser { id },
             RevokeTokens { ids },
             NoteTokenUse { uses },

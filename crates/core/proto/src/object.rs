@@ -15,7 +15,7 @@ message! {
         acme_account, dns_zones, drill; ingress; remains
     }
     Clock => Clock { now, next_event }
-    Namespace => Namespace { name, security, network, job_retention, created_at, version }
+    Namespace => Namespace { name, security, keeps_host_access, network, job_retention, created_at, version }
     Deployment => Deployment {
         id, spec, created_at, updated_at, status, reason, message, conditions, restart_count, start_failures, parent, replaces,
         deleting, exit, image_digest, placement_failure, rollout, previous, released, scale, registry_password, version,
@@ -61,7 +61,7 @@ message! {
         retention; lineage
     }
     Drill => Drill { vacant, released }
-    Account => Account { id, username, password_hash, role, created_at, updated_at, version }
+    Account => Account { id, username, password_hash, role, namespaces, created_at, updated_at, version }
     ApiToken => ApiToken { id, user, name, hash, scopes, namespaces, created_at, expires_at, last_used_at, identity, version }
     JoinToken => JoinToken { id, hash, role, replaces, uses_left, expires_at, revoked, created_at, version }
     Member => Member { id, name, address, api_address, state, joined_at, version }

@@ -147,6 +147,7 @@ mod tests {
         let namespace = |name: &&str| Namespace {
             name: Name::new(name).unwrap(),
             security: None,
+            keeps_host_access: false,
             job_retention: None,
             created_at: Timestamp(1),
             version: Revision(1),

@@ -110,7 +110,7 @@ impl State {
         };
         if let Command::Audited(audited) = &entry.command {
             tx.audit_command(&audited.note, &properties.objects, before.as_ref(), &reply);
-            tx.record_user_action(&audited.note.user, command, &reply);
+            tx.record_user_action(audited.author.as_ref().unwrap_or(&audited.note.user), command, &reply);
         }
         tx.store_reply(entry.request, &reply);
         let rows = tx.changed.into_iter().collect();
@@ -169,7 +169,7 @@ impl<'a> Tx<'a> {
             Command::Plain(command) => self.apply_plain_command(command),
             Command::CreateVolume(request) => self.create_or_continue_volume(request),
             Command::DeleteVolume { id, force } => self.delete_volume_record(*id, *force),
-            Command::CreateUser { id, username, password_hash, role } => self.create_user(*id, username, password_hash, *role),
+            Command::CreateUser(user) => self.create_user(user.clone()),
             Command::UpdateUser(update) => self.update_user(update),
             Command::DeleteUser { id } => self.delete_user(*id),
             Command::CreateToken(token) => self.create_token(token),

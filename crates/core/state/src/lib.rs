@@ -60,7 +60,7 @@ pub use observation::webhook::{
 pub use scheduling::failed_starts::{FailedStart, FailedStarts};
 pub use scheduling::migration::{Migration, MigrationRequest, Rebalance};
 pub use scheduling::placement::{PlacementFailure, PlacementNote, RejectedNodes, RejectionReason};
-pub use security::access::{ApiToken, TokenRotation, TokenUse, UserUpdate};
+pub use security::access::{ApiToken, NewUser, TokenRotation, TokenUse, UserUpdate};
 pub use security::account::{Account, Role, Scope};
 pub use security::audit::{AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, AuditedCommand};
 pub use security::authority::{CaConfirm, CaPhase, CaRotation, CaStep, NewCa};

@@ -62,6 +62,8 @@ pub struct Namespace {
     pub name: Name,
     /// Allowed access to hosts. None stands for the default of the configuration.
     pub security: Option<SecurityLevel>,
+    /// An upgrade has raised the namespace, because its deployments reach the hosts. A configured default has priority.
+    pub keeps_host_access: bool,
     /// New instances of the namespace join the cluster network.
     pub network: bool,
     /// Finished jobs are deleted after this time.

@@ -114,8 +114,16 @@ fn run(state: &mut State, index: &mut u64, command: Command) -> Reply {
 
 #[test]
 fn a_new_password_revokes_only_sessions_by_default() {
-    let update =
-        UserUpdate { id: ADMIN, username: None, password_hash: None, role: None, revoke_tokens: false, expected_version: None };
+    let update = UserUpdate {
+        id: ADMIN,
+        username: None,
+        password_hash: None,
+        role: None,
+        namespaces: Vec::new(),
+        all_namespaces: false,
+        revoke_tokens: false,
+        expected_version: None,
+    };
     let password = UserUpdate { password_hash: Some("new".into()), ..update.clone() };
     let all = UserUpdate { revoke_tokens: true, ..password.clone() };
     let renamed = UserUpdate { username: Some(name("root")), ..update };
@@ -131,7 +139,16 @@ fn a_new_password_revokes_only_sessions_by_default() {
 fn a_change_with_a_replaced_password_is_rejected() {
     let change = |state: &State, hash: &str| {
         let (password_hash, expected_version) = (Some(hash.to_owned()), Some(state.user(ADMIN).unwrap().version));
-        let update = UserUpdate { id: ADMIN, username: None, password_hash, role: None, revoke_tokens: false, expected_version };
+        let update = UserUpdate {
+            id: ADMIN,
+            username: None,
+            password_hash,
+            role: None,
+            namespaces: Vec::new(),
+            all_namespaces: false,
+            revoke_tokens: false,
+            expected_version,
+        };
         Command::UpdateUser(update)
     };
     let (mut state, mut index) = with_tokens();

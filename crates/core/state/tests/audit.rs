@@ -22,7 +22,7 @@ fn note(action: &str) -> AuditContext {
 }
 
 fn by_alice(action: &str, command: Command) -> Command {
-    Command::Audited(Box::new(AuditedCommand { accepted: None, note: note(action), command: Box::new(command) }))
+    Command::Audited(Box::new(AuditedCommand { author: None, accepted: None, note: note(action), command: Box::new(command) }))
 }
 
 fn apply(deployments: Vec<ApplyDeployment>) -> Command {

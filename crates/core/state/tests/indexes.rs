@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::common::{World, name, worker};
 use proptest::prelude::*;
-use ring_state::{Action, ApiToken, Command, Role, State};
+use ring_state::{Action, ApiToken, Command, NewUser, Role, State};
 use ring_types::{ConfigId, DeploymentId, KeyId, Name, SecretId, Timestamp, TokenId, UserId};
 use uuid::Uuid;
 
@@ -99,7 +99,7 @@ proptest! {
         let mut world = World::new();
         for n in 0..NAMES.len() {
             let (username, password_hash) = (name(&format!("user-{n}")), "hash".to_owned());
-            world.run(Command::CreateUser { id: user_id(n), username, password_hash, role: Role::Viewer });
+            world.run(Command::CreateUser(NewUser { id: user_id(n), username, password_hash, role: Role::Viewer, namespaces: Vec::new() }));
         }
         for one in steps {
             step(&mut world, one);

@@ -60,7 +60,8 @@ fn a_rejected_command_has_a_reason_with_its_code() {
 fn the_stored_reply_and_the_audit_log_have_the_reason() {
     let mut world = World::new();
     let note = AuditContext::for_system("authority.step", "test", "c1");
-    let audited = Command::Audited(Box::new(AuditedCommand { accepted: None, note, command: Box::new(outdated_step()) }));
+    let audited =
+        Command::Audited(Box::new(AuditedCommand { author: None, accepted: None, note, command: Box::new(outdated_step()) }));
     let first = refusal(world.run_as(REQUEST, audited.clone()));
     let reason = Explanation::Reason(Box::new(RefusalReason::CaRotationAdvanced {}));
     assert_eq!(first, Refusal { code: RefusalCode::Conflict, explanation: reason });

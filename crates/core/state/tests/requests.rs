@@ -5,8 +5,8 @@ use std::sync::Arc;
 use crate::common::{World, deployment_id, job, name, node_id, worker};
 use proptest::prelude::*;
 use ring_state::{
-    ApplyDeployment, Command, DeploymentChange, EnrolMember, EnrolNode, JoinRole, JoinToken, RefusalCode, Reply, Role, Row,
-    State, UserUpdate,
+    ApplyDeployment, Command, DeploymentChange, EnrolMember, EnrolNode, JoinRole, JoinToken, NewUser, RefusalCode, Reply, Role,
+    Row, State, UserUpdate,
 };
 use ring_types::{InstanceState, JoinTokenId, KeyId, MemberId, RequestId, Revision, SecretId, Timestamp, UserId};
 use uuid::Uuid;
@@ -136,12 +136,20 @@ fn the_last_admin_stays() {
         username: None,
         password_hash: None,
         role: Some(Role::Viewer),
+        namespaces: Vec::new(),
+        all_namespaces: false,
         revoke_tokens: false,
         expected_version: None,
     };
     assert!(refusal(world.run(Command::UpdateUser(demote.clone()))).contains("last admin"));
     let id = UserId(Uuid::from_u128(2));
-    world.run(Command::CreateUser { id, username: name("second"), password_hash: "h".into(), role: Role::Admin });
+    world.run(Command::CreateUser(NewUser {
+        id,
+        username: name("second"),
+        password_hash: "h".into(),
+        role: Role::Admin,
+        namespaces: Vec::new(),
+    }));
     assert_eq!(world.run(Command::UpdateUser(demote)), Reply::Done);
 }
 

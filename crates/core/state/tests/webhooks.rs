@@ -308,7 +308,12 @@ fn the_audit_record_has_the_receivers_host_and_not_its_path() {
         action: "webhook.create".into(),
     };
     for command in [create(1, &["*"]), Command::Hook(HookCommand::Delete { webhook: id(1) })] {
-        world.run(Command::Audited(Box::new(AuditedCommand { accepted: None, note: note.clone(), command: Box::new(command) })));
+        world.run(Command::Audited(Box::new(AuditedCommand {
+            author: None,
+            accepted: None,
+            note: note.clone(),
+            command: Box::new(command),
+        })));
     }
     let names: Vec<_> = world.state.audit().map(|line| line.record.objects[0].name.clone()).collect();
     assert_eq!(names, ["https://receiver.example"; 2]);

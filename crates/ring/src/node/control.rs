@@ -79,16 +79,17 @@ pub(super) async fn start(settings: &NodeSettings, args: &ServerStart) -> anyhow
     options.api_listen = args.api_listen.or(configured);
     options.with_agent = !args.no_agent;
     options.data_dir = identity::create(&settings.paths)?;
-    let (node, info) = init_cluster(options).await?;
-    let first = FirstStart { info, login: login_command(settings, &node), is_single_host: advertise.ip().is_loopback() };
+    let (node, admin_password) = init_cluster(options).await?;
+    let first =
+        FirstStart { admin_password, login: login_command(settings, &node), is_single_host: advertise.ip().is_loopback() };
     serve(settings, node, true, Start::First(first), stop).await
 }
 
 /// `ring cluster init`
 pub(super) async fn init(settings: &NodeSettings, args: ClusterInit) -> anyhow::Result<()> {
     let stop = signals::listen(settings)?;
-    let (node, info) = init_cluster(cluster_options(settings, args)?).await?;
-    let first = FirstStart { info, login: login_command(settings, &node), is_single_host: false };
+    let (node, admin_password) = init_cluster(cluster_options(settings, args)?).await?;
+    let first = FirstStart { admin_password, login: login_command(settings, &node), is_single_host: false };
     serve(settings, node, true, Start::First(first), stop).await
 }
 

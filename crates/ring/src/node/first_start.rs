@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use ring_cli::output::{print_note, print_or_fail};
-use ring_server::node::{AgentHost, BootstrapInfo, ControlNode};
+use ring_cli::output::print_note;
+use ring_server::node::{AgentHost, ControlNode};
 use ring_types::network::AddressPlan;
 use ring_types::{NodeId, NodeStatus};
 use tokio_util::sync::CancellationToken;
+use zeroize::Zeroizing;
 
 use super::control::warn_exposed;
 
@@ -18,8 +19,8 @@ const SESSION_DELAY: Duration = Duration::from_millis(250);
 
 /// Information that is printed once.
 pub(super) struct FirstStart {
-    /// The password of `admin`, and the join commands.
-    pub(super) info: BootstrapInfo,
+    /// None if the user has set it.
+    pub(super) admin_password: Option<Zeroizing<String>>,
     /// The login command.
     pub(super) login: String,
     /// True if other hosts cannot reach the cluster.
@@ -57,7 +58,7 @@ impl FirstStart {
         let _log = std::io::stderr().lock();
         // An empty line separates the information from the log.
         print_note("");
-        if let Some(password) = &self.info.admin_password {
+        if let Some(password) = &self.admin_password {
             print_note(&format!(
                 "The password of the user 'admin' is {}\nStore the password: it is not shown again.",
                 **password
@@ -68,19 +69,11 @@ impl FirstStart {
             print_note("This cluster has one host. For several hosts, create it with:\n  ring cluster init --advertise IP");
         } else {
             print_note(network);
-            self.print_join_commands();
+            // This output often ends in a log, where a join token would admit each reader.
+            print_note("To add a host, log in and run the following, with `--role control` for a control node:");
+            print_note("  ring cluster token create --uses 1");
         }
         print_note("");
-    }
-
-    fn print_join_commands(&self) {
-        print_note("To add hosts within 24 hours, run there:");
-        for (role, command) in [("control node", &self.info.join_control), ("node", &self.info.join_agent)] {
-            print_note(&format!("  for a {role}:"));
-            if let Err(error) = print_or_fail(command) {
-                tracing::warn!("{error}; to get a join command: ring cluster token create");
-            }
-        }
     }
 }
 

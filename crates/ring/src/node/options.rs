@@ -127,10 +127,7 @@ fn remove_dead_after(given: Option<Span>) -> anyhow::Result<Option<Duration>> {
 
 /// Access of instances to hosts. An invalid path is an error, because it would allow nothing or too much.
 fn security(section: &SecuritySection) -> anyhow::Result<SecurityPolicy> {
-    Ok(SecurityPolicy {
-        default_level: section.default_level.unwrap_or_default(),
-        allowed_host_paths: host_paths(section)?.unwrap_or_default(),
-    })
+    Ok(SecurityPolicy { default_level: section.default_level, allowed_host_paths: host_paths(section)?.unwrap_or_default() })
 }
 
 /// The allowed host paths. `None` if the configuration has no list.
@@ -144,7 +141,7 @@ fn webhooks(found: &mut WebhookOptions, section: &WebhooksSection) -> anyhow::Re
     found.allow_local = section.allow_local;
     if let Some(path) = &section.ca_file {
         let in_file = || format!("server.webhooks.ca_file: {}", path.display());
-        let pem = std::fs::read(path).with_context(in_file)?;
+        let pem = ring_support::input::read(path).with_context(in_file)?;
         found.trust(&pem).with_context(in_file)?;
     }
     Ok(())

@@ -246,6 +246,14 @@ impl Cluster {
         self.cli.ok(["cluster", "token", "create", "--role", "agent", "--replace", node])
     }
 
+    /// Creates the namespace of the tests if it is missing, and lets callers who are no administrators run processes there.
+    pub fn allow_processes(&self) -> Result<()> {
+        if !self.cli.run(["namespace", "security", "test"])?.success() {
+            self.cli.ok(["namespace", "create", "test"])?;
+        }
+        self.cli.ok(["namespace", "security", "test", "privileged"]).map(drop)
+    }
+
     /// Returns a stopped agent on a host of `lab`. It belongs to no cluster.
     pub fn spare_agent(lab: &Lab, host: &str) -> Result<RingNode> {
         RingNode::new(lab_site(lab, host, Role::Agent), Role::Agent, PASSWORD)

@@ -357,6 +357,10 @@ impl View for StatusView {
             .iter()
             .map(|rotation| format!("{:<12}  {}", "rotation", authority::describe_rotation(rotation)));
         lines.extend(rotation);
+        if !status.privileged_namespaces.is_empty() {
+            let names = status.privileged_namespaces.join(", ");
+            lines.push(format!("{:<12}  {names}: whoever may deploy there has root access to hosts", "privileged"));
+        }
         lines.extend(describe_lagging(status).map(|text| format!("{:<12}  {text}", "data format")));
         lines.extend(voter_warning(&status.members).map(|advice| format!("{:<12}  {advice}", "votes")));
         lines.extend(self.nodes.iter().flat_map(problem_lines).map(|line| format!("{:<12}  {line}", "problem")));

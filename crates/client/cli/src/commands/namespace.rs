@@ -76,7 +76,7 @@ pub(crate) struct Security {
     /// Name of the namespace
     #[arg(add = names(NamesOf::Namespaces))]
     namespace: ring_types::Name,
-    /// New level: privileged, baseline, restricted, or default for the level of the control nodes. If omitted, show the level
+    /// New level: privileged, baseline, restricted, or default to remove it. If omitted, show the level
     level: Option<Level>,
 }
 
@@ -208,7 +208,7 @@ async fn security(client: &Client, args: Security) -> Result<Reply, CliError> {
 fn security_line(namespace: &Namespace) -> String {
     let level = match (namespace.security, namespace.effective_security) {
         (Some(level), _) => level.to_string(),
-        (None, Some(level)) => format!("{level}, the default of the control nodes"),
+        (None, Some(level)) => format!("none of its own; {level} for callers who are no administrators"),
         (None, None) => "unknown".to_owned(),
     };
     format!("security level of {}: {level}", namespace.name)

@@ -4,9 +4,10 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
-use ring_api::model::{ChangePassword as NewPassword, ChangeUser, CreateUser, LoginRequest, Role};
+use ring_api::model::{ChangePassword as NewPassword, ChangeUser, CreateUser, LoginRequest, Role, User};
 
 use super::watch::show_list;
+use crate::completion::{NamesOf, names};
 use crate::config::Credential;
 use crate::context::Context;
 use crate::error::CliError;
@@ -24,13 +25,13 @@ pub(crate) enum UserCommand {
     /// List users
     #[command(visible_alias = "ls")]
     List(ListArgs),
-    /// Change the name, password or role of a user
+    /// Change the name, password, role or namespaces of a user
     Update(Update),
     /// Change your own password; this ends your login sessions
     ChangePassword(ChangePassword),
     /// Reset the password of a user without a login; only on the host of a control node
     ResetPassword(ResetPassword),
-    /// Delete a user
+    /// Delete a user, and the API tokens that the user has created
     Delete(Delete),
 }
 
@@ -45,6 +46,9 @@ pub(crate) struct Create {
     /// Role: viewer, operator or admin
     #[arg(short, long, default_value = "viewer")]
     role: Role,
+    /// Namespace to which the user is limited; can be repeated [default: no limit]
+    #[arg(short, long = "namespace", value_name = "NAMESPACE", add = names(NamesOf::Namespaces))]
+    namespaces: Vec<String>,
 }
 
 #[derive(Debug, Args)]
@@ -60,6 +64,12 @@ pub(crate) struct Update {
     /// New role; this revokes the tokens of the user
     #[arg(short, long, requires = "user")]
     role: Option<Role>,
+    /// Namespace to which the user is limited, in place of the present ones; can be repeated
+    #[arg(short, long = "namespace", value_name = "NAMESPACE", requires = "user", add = names(NamesOf::Namespaces))]
+    namespaces: Vec<String>,
+    /// Remove the limit to namespaces
+    #[arg(long, requires = "user", conflicts_with = "namespaces")]
+    all_namespaces: bool,
     /// Also revoke the API tokens of the user; only with --password
     #[arg(long, requires = "password")]
     revoke_tokens: bool,
@@ -92,9 +102,9 @@ pub(crate) async fn run(context: &Context, command: UserCommand) -> Result<Reply
                 Some(password) => password,
                 None => read_password(&args.username)?,
             };
-            let user = CreateUser { username: args.username, password, role: args.role };
+            let user = CreateUser { username: args.username, password, role: args.role, namespaces: args.namespaces };
             let created = client.create_user(&user).await?.object;
-            Ok(Reply::line(format!("user {} created (id {}, role {})", created.username, created.id, created.role)))
+            Ok(Reply::line(format!("user {} created (id {}, {})", created.username, created.id, rights(&created))))
         }
         UserCommand::List(args) => show_list(args, async || client.users().await).await,
         UserCommand::Update(args) => update(context, &client, args).await,
@@ -103,10 +113,16 @@ pub(crate) async fn run(context: &Context, command: UserCommand) -> Result<Reply
         UserCommand::Delete(args) => {
             let users = client.users().await?;
             let user = resolve(&users, &args.user)?;
-            client.delete_user(user.id).await?;
-            Ok(Reply::line(format!("user {} deleted", user.username)))
+            let tokens = client.delete_user(user.id).await?.revoked_tokens;
+            let lines = tokens.iter().map(|name| format!("token {name} revoked"));
+            Ok(Reply::lines(lines.chain([format!("user {} deleted", user.username)]).collect()))
         }
     }
+}
+
+fn rights(user: &User) -> String {
+    let limit = if user.namespaces.is_empty() { String::new() } else { format!(" in {}", user.namespaces.join(", ")) };
+    format!("role {}{limit}", user.role)
 }
 
 async fn update(context: &Context, client: &Client, args: Update) -> Result<Reply, CliError> {
@@ -123,12 +139,13 @@ async fn update(context: &Context, client: &Client, args: Update) -> Result<Repl
         Some("-") => Some(read_password(&user.username)?),
         _ => args.password,
     };
-    let update = ChangeUser { username: args.username, password, role: args.role, revoke_tokens: args.revoke_tokens };
+    let namespaces = Some(args.namespaces).filter(|names| args.all_namespaces || !names.is_empty());
+    let update = ChangeUser { username: args.username, password, role: args.role, namespaces, revoke_tokens: args.revoke_tokens };
     if update == ChangeUser::default() {
-        return Err(CliError::Usage("nothing to change: use --username, --password or --role".to_owned()));
+        return Err(CliError::Usage("nothing to change: use --username, --password, --role or --namespace".to_owned()));
     }
     let changed = client.change_user(user.id, &update).await?.object;
-    let reply = Reply::line(format!("user {} updated (role {})", changed.username, changed.role));
+    let reply = Reply::line(format!("user {} updated ({})", changed.username, rights(&changed)));
     match update.password.filter(|_| own_password) {
         Some(password) => Ok(reply.note(log_in_again(context, &changed.username, password).await?)),
         None => Ok(reply),

@@ -7,7 +7,7 @@ use crate::resolve::named;
 
 impl Row for User {
     const COLUMNS: &'static [(&'static str, bool)] =
-        &[("Id", false), ("Created", false), ("Updated", false), ("Username", false), ("Role", false)];
+        &[("Id", false), ("Created", false), ("Updated", false), ("Username", false), ("Role", false), ("Namespaces", false)];
 
     fn cells(&self) -> Vec<Cell> {
         vec![
@@ -16,6 +16,7 @@ impl Row for User {
             Cell::time(self.updated_at),
             self.username.as_str().into(),
             self.role.as_str().into(),
+            namespaces(&self.namespaces),
         ]
     }
 }

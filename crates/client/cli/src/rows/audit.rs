@@ -8,15 +8,17 @@ impl Row for AuditEntry {
     const COLUMNS: &'static [(&'static str, bool)] = &[
         ("At", false),
         ("User", false),
+        ("Token", false),
         ("From", false),
         ("Action", false),
         ("Namespace", false),
         ("Objects", false),
         ("Outcome", false),
-        ("Token", true),
         ("Served by", true),
         ("Message", true),
     ];
+
+    const OMIT_EMPTY: &'static [&'static str] = &["Token"];
 
     fn cells(&self) -> Vec<Cell> {
         let mut objects: Vec<_> = self.objects.iter().map(format_object).collect();
@@ -26,12 +28,12 @@ impl Row for AuditEntry {
         vec![
             Cell::time(Some(self.at)),
             if self.user.is_empty() { "unknown" } else { self.user.as_str() }.into(),
+            Cell::keep_start(&self.token),
             self.address.as_str().into(),
             self.action.as_str().into(),
             self.namespace.as_deref().unwrap_or_default().into(),
             Cell::keep_start(objects.join(", ")),
             if self.outcome == AuditOutcome::Refused { Cell::status(&outcome) } else { outcome.into() },
-            self.token.as_str().into(),
             self.served_by.as_str().into(),
             self.message.as_deref().unwrap_or_default().into(),
         ]

@@ -34,7 +34,7 @@ fn after_deletion(old: Specification, new: Specification) -> String {
 
 fn checked(command: Command, accepted: &str) -> Command {
     let (note, accepted) = (AuditContext::for_system("test", "", ""), Some(accepted.parse().unwrap()));
-    Command::Audited(Box::new(AuditedCommand { note, command: Box::new(command), accepted }))
+    Command::Audited(Box::new(AuditedCommand { author: None, note, command: Box::new(command), accepted }))
 }
 
 fn apply(world: &mut World, spec: Specification) -> Command {

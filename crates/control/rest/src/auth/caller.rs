@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
+use ring_dispatcher::Clearance;
 use ring_state::{Account, ApiToken, AuditContext, Role, State, TrustRule, TrustedIdentity};
 use ring_types::{Name, Timestamp};
 
@@ -17,13 +18,14 @@ use crate::error::{ApiError, Result};
 pub(crate) struct Caller {
     /// For the token of a trust rule, this account is not stored, and stands for the rule.
     pub(crate) user: Arc<Account>,
+    /// It also has the limits of its user to namespaces.
     pub(crate) token: Arc<ApiToken>,
 }
 
 impl Caller {
     /// Finds the caller by the hash of its token. Returns `None` if the token is unknown or expired.
     pub(crate) fn from_token_hash(state: &State, hash: &[u8; 32], now: Timestamp) -> Option<Self> {
-        let token = state.token_by_hash(hash)?.clone();
+        let mut token = state.token_by_hash(hash)?.clone();
         if token.expires_at.is_some_and(|end| end <= now) {
             return None;
         }
@@ -31,6 +33,10 @@ impl Caller {
             None => state.user(token.user)?.clone(),
             Some(identity) => Arc::new(account_of(state.trust_rule(identity.rule.as_str())?)),
         };
+        // Such a user has only login sessions, because only administrators create API tokens.
+        if !user.namespaces.is_empty() {
+            Arc::make_mut(&mut token).namespaces.clone_from(&user.namespaces);
+        }
         Some(Self { user, token })
     }
 
@@ -38,11 +44,19 @@ impl Caller {
         self.token.identity.as_ref().map_or_else(|| self.user.username.to_string(), identity_name)
     }
 
-    /// The name with the repository, commit and run of a job.
+    /// The name with that of an API token, because its user has only created it.
+    pub(crate) fn actor(&self) -> String {
+        if self.token.identity.is_some() || self.token.name.is_empty() {
+            return self.name();
+        }
+        format!("{} (token {})", self.name(), self.token.name)
+    }
+
+    /// The actor with the repository, commit and run of a job.
     pub(crate) fn author(&self) -> String {
         match &self.token.identity {
             Some(identity) if !identity.origin.is_empty() => format!("{} ({})", self.name(), identity.origin),
-            _ => self.name(),
+            _ => self.actor(),
         }
     }
 
@@ -86,6 +100,8 @@ impl Caller {
         let (user, token, wanted) = (self.name(), &self.token.name, permission(verb, resource));
         if self.token.identity.is_some() || !role_allows(self.user.role, verb, resource) {
             format!("user '{user}' lacks the permission {wanted}")
+        } else if !self.user.namespaces.is_empty() {
+            format!("user '{user}' is limited to namespaces, but the permission {wanted} concerns the cluster")
         } else if scopes_allow(&self.token.scopes, verb, resource) {
             format!("token '{token}' of user '{user}' is limited to namespaces, but the permission {wanted} concerns the cluster")
         } else {
@@ -98,6 +114,10 @@ impl Caller {
         let (scopes, namespaces) = (&self.token.scopes, &self.token.namespaces);
         let unlimited = scopes.is_empty() || scopes.iter().any(|scope| scope == "admin");
         self.user.role == Role::Admin && unlimited && namespaces.is_empty()
+    }
+
+    pub(crate) fn clearance(&self) -> Clearance {
+        if self.is_administrator() { Clearance::Administrator } else { Clearance::Ordinary }
     }
 
     /// Fails if the caller is not an administrator. `what` completes "only an administrator can …".
@@ -151,7 +171,9 @@ impl Caller {
         if self.may_access_namespace(namespace) {
             return Ok(());
         }
-        Err(ApiError::forbidden(format!("the token gives no access to namespace '{namespace}'")).with_denied_namespace(namespace))
+        let who =
+            if self.user.namespaces.is_empty() { "the token gives".to_owned() } else { format!("user '{}' has", self.name()) };
+        Err(ApiError::forbidden(format!("{who} no access to namespace '{namespace}'")).with_denied_namespace(namespace))
     }
 
     /// For a list whose empty answer would mean that all is well.
@@ -175,6 +197,7 @@ fn account_of(rule: &TrustRule) -> Account {
         username: rule.name.clone(),
         password_hash: String::new(),
         role: [Role::Viewer, Role::Operator].into_iter().find(suffices).unwrap_or(Role::Admin),
+        namespaces: Vec::new(),
         created_at: rule.updated_at,
         updated_at: rule.updated_at,
         version: rule.version,
@@ -217,6 +240,7 @@ mod tests {
             username: Name::new("u").unwrap(),
             password_hash: String::new(),
             role,
+            namespaces: Vec::new(),
             created_at: Timestamp(0),
             updated_at: Timestamp(0),
             version: Revision(1),

@@ -17,7 +17,7 @@ pub use last_used::LastUsedRecorder;
 pub(super) use login_limit::LoginLimiter;
 pub(super) use password::Passwords;
 pub use password::hash_password;
-pub(super) use security_levels::check_security_levels;
+pub(super) use security_levels::{check_command, check_entry, check_security_levels};
 #[cfg(test)]
 pub(super) use table::ROUTES;
 pub(super) use table::{AccessRule, Resource, Verb, access_rule, has_permissions, scopes};

@@ -94,7 +94,12 @@ async fn apply_deployments(
     let view = if needs_current && !dry_run { StateView::current(&app).await? } else { view };
     check_permissions(&caller, &manifest, &view.state)?;
     release.iter().try_for_each(|release| release.check_permissions(&caller, &view.state))?;
-    auth::check_security_levels(&app, manifest.deployments.iter().map(|entry| (entry.label.as_str(), &entry.spec)), &view.state)?;
+    auth::check_security_levels(
+        &app,
+        &caller,
+        manifest.deployments.iter().map(|entry| (entry.label.as_str(), &entry.spec)),
+        &view.state,
+    )?;
     let values = secrets::seal(&app.secret, &view.state, &request, &manifest)?;
     let with_values = secrets::with_values(&view.state, &values);
     route_secrets::check_manifest(&app.secret, &manifest, &with_values)?;

@@ -8,11 +8,12 @@ use ring_api::model::{self, ClusterStatus, NodeCounts, RevisionReply, TransferLe
 use ring_dispatcher::current_members;
 use ring_state::{Command, MemberState, State};
 use ring_store::StoreStatus;
-use ring_types::{DataFormat, MemberId, NodeStatus};
+use ring_types::{DataFormat, MemberId, NodeStatus, SecurityLevel};
 use tokio::time::timeout;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
+use crate::auth::Caller;
 use crate::body::{Body, Id, Json};
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
@@ -37,7 +38,7 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 
 /// Cluster status: leader, quorum, and the log position of each control node.
 #[utoipa::path(get, path = "/cluster", tag = "cluster", responses((status = 200, body = ClusterStatus)))]
-async fn get_cluster_status(Shared(app): Shared<App>, view: StateView) -> Result<Json<ClusterStatus>> {
+async fn get_cluster_status(Shared(app): Shared<App>, caller: Caller, view: StateView) -> Result<Json<ClusterStatus>> {
     let status = app.store.status();
     let count = |predicate: fn(NodeStatus) -> bool| {
         u32::try_from(view.state.nodes().filter(|n| predicate(n.status)).count()).unwrap_or(u32::MAX)
@@ -64,7 +65,14 @@ async fn get_cluster_status(Shared(app): Shared<App>, view: StateView) -> Result
         lagging,
         authority,
         authority_rotation,
+        privileged_namespaces: privileged_namespaces(&app, &caller, &view.state),
     }))
+}
+
+fn privileged_namespaces(app: &App, caller: &Caller, state: &State) -> Vec<String> {
+    let visible = state.namespaces().map(|one| &one.name).filter(|name| caller.may_access_namespace(name));
+    let open = visible.filter(|name| app.security.common_level(state, name) == Some(SecurityLevel::Privileged));
+    open.map(ToString::to_string).collect()
 }
 
 /// The names of the control nodes that report another data format. One that follows the leader has the same format.

@@ -21,7 +21,7 @@ use utoipa_axum::routes;
 
 use super::deployments::find;
 use super::stream_auth::StreamAuthorization;
-use crate::auth::{Caller, Verb};
+use crate::auth::{Caller, Verb, check_entry};
 use crate::body::Id;
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
@@ -68,6 +68,7 @@ async fn exec_in_deployment(
 ) -> Result<Response> {
     let query = ExecQuery::parse(&query)?;
     let deployment = &find(&view.state, &caller, id)?;
+    check_entry(&app, &caller, &view.state, &deployment.spec)?;
     if deployment.deleting {
         return Err(ApiError::new(ErrorCode::ObjectState, format!("deployment '{id}' is being deleted")));
     }
@@ -99,6 +100,7 @@ async fn attach_to_job(
     // The options of a command, of which the job has decided the others.
     let ExecQuery { terminal, window, .. } = ExecQuery::parse(&format!("command=job&{query}&tty=true"))?;
     let job = &find(&view.state, &caller, id)?;
+    check_entry(&app, &caller, &view.state, &job.spec)?;
     let name = format!("{}/{}", job.spec.namespace, job.spec.name);
     let Some(one_off) = job.spec.one_off.as_deref().filter(|one_off| one_off.is_attached()) else {
         return Err(ApiError::new(ErrorCode::ObjectState, format!("'{name}' waits for no client; use ring exec or ring logs")));

@@ -11,14 +11,14 @@ use ring_api::exec::{LONGEST, PROTOCOL, Started, WINDOW};
 use ring_api::query::ForwardQuery;
 use ring_proto::agent::v1::ExecStart;
 use ring_state::{AuditObject, Deployment, Instance, State};
-use ring_types::{DeploymentId, NetworkMode, NodeStatus, RuntimeKind, SecurityLevel, Specification};
+use ring_types::{DeploymentId, NodeStatus};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
 use super::deployments::find;
 use super::exec::{self, ExecRelay};
 use super::stream_auth::StreamAuthorization;
-use crate::auth::{Caller, Verb};
+use crate::auth::{Caller, Verb, check_entry};
 use crate::body::Id;
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
@@ -50,7 +50,7 @@ async fn forward_port(
 ) -> Result<Response> {
     let (ForwardQuery { port, container, .. }, state) = (ForwardQuery::parse(&query)?, &view.state);
     let (version, instance) = choose(state, &*find(state, &caller, id)?, container.as_deref())?;
-    check_level(&app, state, &version.spec)?;
+    check_entry(&app, &caller, state, &version.spec)?;
     let node = exec::serving_node(state, &instance)?;
     let upgrade = match upgrade {
         Ok(upgrade) => upgrade.protocols([PROTOCOL]).max_message_size(LONGEST).max_frame_size(LONGEST),
@@ -94,19 +94,4 @@ fn choose(state: &State, deployment: &Deployment, named: Option<&str>) -> Result
     first.map(|(version, instance)| (Arc::clone(version), Arc::clone(instance))).ok_or_else(|| {
         ApiError::new(ErrorCode::InstanceNotRunning, format!("deployment '{namespace}/{name}' has no ready instance"))
     })
-}
-
-/// The level of a namespace can be stricter than when its instances started.
-fn check_level(app: &App, state: &State, spec: &Specification) -> Result<()> {
-    let namespace = &spec.namespace;
-    let level = state.namespace(namespace).and_then(|found| found.security).unwrap_or(app.security.default_level);
-    if level == SecurityLevel::Privileged || (spec.runtime != RuntimeKind::Process && spec.network != NetworkMode::Host) {
-        return Ok(());
-    }
-    let detail = format!(
-        "'{namespace}/{}' shares all ports of its host, which the security level {level} does not allow; use network mode bridge \
-         in a container, or ask an administrator for the level privileged",
-        spec.name
-    );
-    Err(ApiError::new(ErrorCode::ExecRefused, detail))
 }

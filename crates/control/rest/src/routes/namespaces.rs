@@ -6,6 +6,7 @@ use ring_api::model::{
     self, CreateNamespace, JobRetention, NamespaceSecurity, ObjectReply, Prune, PruneReply, RevisionReply, SetJobRetention,
 };
 use ring_api::query;
+use ring_dispatcher::Clearance;
 use ring_state::{Command, Namespace, Reply, State, limits};
 use ring_types::{DeploymentId, Name, Rule};
 use utoipa_axum::router::UtoipaMethodRouter;
@@ -35,13 +36,18 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 async fn list_namespaces(Shared(app): Shared<App>, caller: Caller, view: StateView) -> Json<Vec<model::Namespace>> {
     let seen = view.state.namespaces().filter(|n| caller.may_access_namespace(&n.name));
     let contents = view::NamespaceCounts::new(&view.state);
-    Json(seen.map(|n| namespace_view(&app, &contents, n)).collect())
+    Json(seen.map(|n| namespace_view(&app, &view.state, &contents, n)).collect())
 }
 
-/// A namespace in the form of the API, with its effective security level.
-fn namespace_view(app: &App, contents: &view::NamespaceCounts<'_>, namespace: &Namespace) -> model::Namespace {
-    let level = namespace.security.unwrap_or(app.security.default_level);
-    model::Namespace { effective_security: Some(level), ..view::namespace(contents, namespace) }
+/// A namespace in the form of the API, with the security level for callers who are no administrators.
+fn namespace_view(app: &App, state: &State, contents: &view::NamespaceCounts<'_>, namespace: &Namespace) -> model::Namespace {
+    let level = app.security.level(state, &namespace.name, Clearance::Ordinary);
+    let kept = Some(level).filter(|_| namespace.keeps_host_access && app.security.default_level.is_none());
+    model::Namespace {
+        security: namespace.security.or(kept),
+        effective_security: Some(level),
+        ..view::namespace(contents, namespace)
+    }
 }
 
 /// One namespace with the number of its objects.
@@ -56,7 +62,7 @@ async fn get_namespace(
     caller.require_namespace(&name)?;
     let found = view.state.namespace(&name);
     found
-        .map(|n| Json(namespace_view(&app, &view::NamespaceCounts::new(&view.state), n)))
+        .map(|n| Json(namespace_view(&app, &view.state, &view::NamespaceCounts::new(&view.state), n)))
         .ok_or_else(|| ApiError::not_found(ErrorCode::NamespaceNotFound, &name))
 }
 
@@ -74,7 +80,7 @@ async fn create_namespace(
     let (done, state) = app.commit_and_read(&request, Command::CreateNamespace { name: name.clone() }).await?;
     let created = state.namespace(&name).ok_or_else(|| ApiError::not_found(ErrorCode::NamespaceNotFound, &name))?;
     Ok(Json(ObjectReply {
-        object: namespace_view(&app, &view::NamespaceCounts::new(&state), created),
+        object: namespace_view(&app, &state, &view::NamespaceCounts::new(&state), created),
         revision: done.revision.0,
     }))
 }
@@ -100,19 +106,26 @@ async fn delete_namespace(
 }
 
 /// Sets the security level of a namespace, which limits the access of its instances to their hosts. Running instances continue.
+/// Only an administrator can raise a level.
 #[utoipa::path(put, path = "/namespaces/{name}/security", tag = "namespaces", params(("name" = String, Path)),
     request_body = NamespaceSecurity, responses((status = 200, body = model::Namespace)))]
 async fn set_namespace_security(
     Shared(app): Shared<App>,
+    caller: Caller,
     request: RequestContext,
     Id(name): Id<Name>,
     Body(body): Body<NamespaceSecurity>,
 ) -> Result<Json<ObjectReply<model::Namespace>>> {
+    let current = app.security.level(&app.store.read().await?, &name, Clearance::Ordinary);
+    // A greater level is a stricter one.
+    if body.level.or(app.security.default_level).unwrap_or(Clearance::Ordinary.level()) < current {
+        caller.require_administrator("raise a security level")?;
+    }
     let command = Command::SetNamespaceSecurity { name: name.clone(), security: body.level };
     let (done, state) = app.commit_and_read(&request, command).await?;
     let changed = state.namespace(&name).ok_or_else(|| ApiError::not_found(ErrorCode::NamespaceNotFound, &name))?;
     Ok(Json(ObjectReply {
-        object: namespace_view(&app, &view::NamespaceCounts::new(&state), changed),
+        object: namespace_view(&app, &state, &view::NamespaceCounts::new(&state), changed),
         revision: done.revision.0,
     }))
 }

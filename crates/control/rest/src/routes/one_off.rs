@@ -50,7 +50,7 @@ async fn run_from_deployment(
     if !violations.is_empty() {
         return Err(ApiError::invalid(violations));
     }
-    auth::check_security_levels(&app, [(source.spec.name.as_str(), &spec)].into_iter(), &state)?;
+    auth::check_security_levels(&app, &caller, [(source.spec.name.as_str(), &spec)].into_iter(), &state)?;
     let spec = Arc::new(spec);
     let build = |state: &State| {
         let registry_password = registry_credentials::copy(&app.secret, state, source, &spec)?;

@@ -75,9 +75,9 @@ async fn put_silence(
                 "write NAMESPACE/NAME for a deployment, or one such as node/h2, volume/shop/data, namespace/shop or cluster",
             )
         })?;
-    let command = ProblemCommand::Silence { target: target.clone(), duration: body.duration, author: caller.name() };
+    let command = ProblemCommand::Silence { target: target.clone(), duration: body.duration, author: caller.actor() };
     app.commit(&request, Command::Problems(command)).await?;
-    Ok(Json(silence(&ring_state::Silence { target, until: now + body.duration, author: caller.name() })))
+    Ok(Json(silence(&ring_state::Silence { target, until: now + body.duration, author: caller.actor() })))
 }
 
 fn targets(state: &State) -> Vec<String> {

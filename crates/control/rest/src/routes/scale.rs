@@ -38,7 +38,7 @@ async fn scale_deployment(
     // The commit rejects jobs, autoscaling and `replicas: all`, and returns the first result of a repeated request.
     if spec.kind == Kind::Worker && spec.autoscale.is_none() && !spec.every_node && state.past_request(request.0).is_none() {
         let wanted = Specification { replicas, ..Specification::clone(&spec) };
-        check(&app, &state, &wanted)?;
+        check(&state, &wanted)?;
         let found = new_volumes::check(&app, &caller, &state, &wanted).await;
         request.check(&state, &found.consequences)?;
         warnings = found.warnings;
@@ -51,9 +51,8 @@ async fn scale_deployment(
 }
 
 /// Applies the rules for manifests.
-fn check(app: &App, state: &State, spec: &Specification) -> Result<()> {
+fn check(state: &State, spec: &Specification) -> Result<()> {
     let mut violations = ring_types::check(spec);
     violations.extend(too_few_nodes(spec, state, "replicas".to_owned()));
-    violations.extend(app.security.violations(state, spec));
     if violations.is_empty() { Ok(()) } else { Err(ApiError::invalid(violations)) }
 }

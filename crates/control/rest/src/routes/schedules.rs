@@ -71,17 +71,16 @@ async fn run_schedule(
     Body(body): Body<model::StartRun>,
 ) -> Result<Json<model::ApplyReply>> {
     let job = find(&view.state, &caller, id)?;
-    check_run(&app, &view.state, &job, &body)?;
+    check_run(&job, &body)?;
     let run = RunSchedule { id, run: DeploymentId(request.derive_id("run").0), environment: body.environment };
     commit_deployments(&app, &caller, &request, Command::RunSchedule(run)).await
 }
 
 /// Checks the job with the additional variables like a manifest.
-fn check_run(app: &App, state: &State, job: &Deployment, run: &model::StartRun) -> Result<()> {
+fn check_run(job: &Deployment, run: &model::StartRun) -> Result<()> {
     let mut spec = Specification::clone(&job.spec);
     spec.environment.extend(run.environment.iter().map(|(key, value)| (key.clone(), EnvValue::Plain(value.clone()))));
-    let mut violations = ring_types::check(&spec);
-    violations.extend(app.security.violations(state, &spec));
+    let violations = ring_types::check(&spec);
     if violations.is_empty() { Ok(()) } else { Err(ApiError::invalid(violations)) }
 }
 

@@ -3,7 +3,7 @@
 use axum::extract::State as Shared;
 use ring_api::model::{self, ApplyReply};
 use ring_state::Command;
-use ring_types::{ConsequenceKind, DeploymentId, Rule, Violation};
+use ring_types::{ConsequenceKind, DeploymentId, Rule};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -55,17 +55,9 @@ async fn start_deployment(
 ) -> Result<Json<ApplyReply>> {
     let state = app.store.read().await?;
     let deployment = find(&state, &caller, id)?;
-    let mut violations = Vec::new();
     if body.slot.is_some() && !body.empty {
         let message = "slot selects a slot that starts without its data: set empty to true, or omit slot";
-        violations.push(Violation::new("empty", "start.empty", Rule::Required, message));
-    }
-    // The security level of the namespace may have become stricter since the stop.
-    if deployment.stopped && state.past_request(request.0).is_none() {
-        violations.extend(app.security.violations(&state, &deployment.spec));
-    }
-    if !violations.is_empty() {
-        return Err(ApiError::invalid(violations));
+        return Err(ApiError::violation("empty", "start.empty", Rule::Required, message));
     }
     let (missing, intact) =
         if body.empty { warnings::find_data(&app, &state, &deployment, body.slot).await? } else { Default::default() };

@@ -1,14 +1,15 @@
 //! Requests for users.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use axum::extract::{ConnectInfo, State as Shared};
 use ring_api::errors::ErrorCode;
-use ring_api::model::{self, ChangePassword, ChangeUser, CreateUser, ObjectReply, RevisionReply};
+use ring_api::model::{self, ChangePassword, ChangeUser, CreateUser, DeletedUser, ObjectReply};
 use ring_ca::ids;
-use ring_state::{Command, Role, UserUpdate};
+use ring_state::{Command, NewUser, Role, UserUpdate};
 use ring_store::Committed;
-use ring_types::UserId;
+use ring_types::{Name, Rule, UserId};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -61,11 +62,27 @@ async fn create_user(
 ) -> Result<Json<ObjectReply<model::User>>> {
     caller.require_rights_of(view::role_of(body.role))?;
     let username = commit::parse_name("username", &body.username)?;
+    let (role, namespaces) = (view::role_of(body.role), parse_namespaces(&body.namespaces)?);
+    check_limit(&username, role, &namespaces)?;
     let password_hash = app.passwords().hash(body.password).await?;
     let id = UserId(ids::derive(request.0, "user"));
-    let command = Command::CreateUser { id, username, password_hash, role: view::role_of(body.role) };
+    let command = Command::CreateUser(NewUser { id, username, password_hash, role, namespaces });
     let done = app.commit(&request, command).await?;
     user_reply(&app, id, &done).await
+}
+
+fn parse_namespaces(names: &[String]) -> Result<Vec<Name>> {
+    let sorted: Result<BTreeSet<_>> = names.iter().map(|name| commit::parse_name("namespaces", name)).collect();
+    Ok(sorted?.into_iter().collect())
+}
+
+fn check_limit(username: &Name, role: Role, namespaces: &[Name]) -> Result<()> {
+    if role != Role::Admin || namespaces.is_empty() {
+        return Ok(());
+    }
+    let message =
+        format!("user '{username}': an administrator has all namespaces; use the role operator, or give it all of them");
+    Err(ApiError::violation("namespaces", "user.namespaces", Rule::Mismatch, message))
 }
 
 /// Changes a user. Only an administrator can change passwords and other administrators. A new password ends the login sessions of
@@ -83,14 +100,32 @@ async fn update_user(
         caller.require_administrator("set the password of another user")?;
     }
     may_change(&app, &caller, id, "change an administrator").await?;
-    body.role.map_or(Ok(()), |role| caller.require_rights_of(view::role_of(role)))?;
+    let (role, namespaces) = (body.role.map(view::role_of), body.namespaces.as_deref().map(parse_namespaces).transpose()?);
+    let mut expected_version = None;
+    if (role.is_some() || namespaces.is_some())
+        && let Some(user) = app.store.read().await?.user(id)
+    {
+        let role = role.unwrap_or(user.role);
+        caller.require_rights_of(role)?;
+        check_limit(&user.username, role, namespaces.as_deref().unwrap_or(&user.namespaces))?;
+        // Both checks rely on the fields that the request keeps.
+        expected_version = Some(user.version);
+    }
     let username = body.username.as_deref().map(|name| commit::parse_name("username", name)).transpose()?;
     let password_hash = match body.password {
         Some(password) => Some(app.passwords().hash(password).await?),
         None => None,
     };
-    let role = body.role.map(view::role_of);
-    let update = UserUpdate { id, username, password_hash, role, revoke_tokens: body.revoke_tokens, expected_version: None };
+    let update = UserUpdate {
+        id,
+        username,
+        password_hash,
+        role,
+        all_namespaces: namespaces.as_ref().is_some_and(Vec::is_empty),
+        namespaces: namespaces.unwrap_or_default(),
+        revoke_tokens: body.revoke_tokens,
+        expected_version,
+    };
     let done = app.commit(&request, Command::UpdateUser(update)).await?;
     user_reply(&app, id, &done).await
 }
@@ -119,8 +154,7 @@ async fn change_own_password(
     }
     let password_hash = Some(app.passwords().hash(body.new_password).await?);
     let expected_version = state.user(id).map(|user| user.version);
-    let update =
-        UserUpdate { id, username: None, password_hash, role: None, revoke_tokens: body.revoke_tokens, expected_version };
+    let update = UserUpdate { password_hash, revoke_tokens: body.revoke_tokens, expected_version, ..UserUpdate::of(id) };
     let done = app.commit(&request, Command::UpdateUser(update)).await?;
     user_reply(&app, id, &done).await
 }
@@ -144,14 +178,19 @@ async fn user_reply(app: &App, id: UserId, done: &Committed) -> Result<Json<Obje
 
 /// Deletes a user and its tokens. The last administrator cannot be deleted.
 #[utoipa::path(delete, path = "/users/{id}", tag = "users", params(("id" = String, Path)),
-    responses((status = 200, body = RevisionReply), (status = 409, body = ring_api::problem::Problem)))]
+    responses((status = 200, body = DeletedUser), (status = 409, body = ring_api::problem::Problem)))]
 async fn delete_user(
     Shared(app): Shared<App>,
     caller: Caller,
     request: RequestContext,
     Id(id): Id<UserId>,
-) -> Result<Json<RevisionReply>> {
+) -> Result<Json<DeletedUser>> {
     may_change(&app, &caller, id, "delete an administrator").await?;
+    let before = app.store.read().await?;
+    // A login session has no name.
+    let mut revoked_tokens: Vec<_> =
+        before.tokens_of(id).map(|token| token.name.clone()).filter(|name| !name.is_empty()).collect();
+    revoked_tokens.sort();
     let done = app.commit(&request, Command::DeleteUser { id }).await?;
-    Ok(Json(RevisionReply { revision: done.revision.0 }))
+    Ok(Json(DeletedUser { revoked_tokens, revision: done.revision.0 }))
 }

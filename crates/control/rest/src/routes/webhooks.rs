@@ -70,7 +70,7 @@ async fn create_webhook(
     let secret = body.secret.as_ref().or(generated.as_ref()).unwrap_or(&url);
     let build = |state: &State| {
         let (key, sealed) = webhook_secrets::seal(&app.secret, state, id, secret)?;
-        let (url, events, channel, created_by) = (shown_url.clone(), events.clone(), channel.clone(), caller.name());
+        let (url, events, channel, created_by) = (shown_url.clone(), events.clone(), channel.clone(), caller.actor());
         Ok(Command::Hook(HookCommand::Create(NewWebhook { id, url, events, channel, sealed, key, created_by })))
     };
     let done = app.commit_sealed(&request, &state, build).await?;

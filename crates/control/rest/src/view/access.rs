@@ -27,6 +27,7 @@ pub(crate) fn account(user: &Account) -> model::User {
         id: user.id,
         username: user.username.to_string(),
         role: role(user.role),
+        namespaces: user.namespaces.iter().map(ToString::to_string).collect(),
         created_at: Some(user.created_at),
         updated_at: Some(user.updated_at),
         version: user.version.0,

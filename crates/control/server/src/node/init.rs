@@ -4,14 +4,11 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use ring_ca::pki::{
-    Authority, CertificateIssuer, CertificateRequest, HostFiles, HostRecord, Identity, MemberRecord, PkiError, SecretKey,
-};
+use ring_ca::pki::{Authority, CertificateRequest, HostFiles, HostRecord, Identity, MemberRecord, PkiError, SecretKey};
 use ring_ca::tls::HostTls;
 use ring_ca::{ids, keyring};
-use ring_dispatcher::control_addresses;
 use ring_rest::hash_password;
-use ring_state::{Bootstrap, Command, JoinRole, Reply};
+use ring_state::{Bootstrap, Command, Reply};
 use ring_store::{Store, StoreConfig};
 use ring_types::network::AddressPlan;
 use ring_types::{ClusterId, ClusterIncarnation, KeyId, MemberId, Name, NodeId, RequestId, UserId};
@@ -24,7 +21,6 @@ use super::host::{Settings, api_address, api_listen, cluster_listen, resolve_nam
 use super::ports::Ports;
 use super::replacement::set_foreign_ledger_aside;
 use super::{ControlNode, NodeError};
-use crate::services::EnrolError;
 
 /// Settings of a new cluster and its first host.
 #[derive(Clone, Debug)]
@@ -51,48 +47,22 @@ pub struct InitOptions {
     pub settings: Settings,
 }
 
-/// Information that is shown once after the creation of a cluster.
-#[derive(Debug)]
-pub struct BootstrapInfo {
-    /// The generated password of `admin`, or None if the operator has set it.
-    pub admin_password: Option<Zeroizing<String>>,
-    /// The command that joins a host as a control node.
-    pub join_control: String,
-    /// The command that joins a host as a node.
-    pub join_agent: String,
-}
-
 const FIRST_MEMBER: MemberId = MemberId(1);
 
-/// Creates a cluster and starts this host as its first control node.
-///
-/// # Errors
-/// [`NodeError`] when the host already belongs to a cluster, a port is in use, or a file cannot be written.
-pub async fn init(options: InitOptions) -> Result<(ControlNode, BootstrapInfo), NodeError> {
-    let invite = async |store: &Store, issuer: CertificateIssuer| {
-        Ok((
-            create_join_token(store, &issuer, JoinRole::Control).await?,
-            create_join_token(store, &issuer, JoinRole::Agent).await?,
-        ))
-    };
-    let (node, admin_password, (join_control, join_agent)) = create(options, invite).await?;
-    Ok((node, BootstrapInfo { admin_password, join_control, join_agent }))
-}
-
-/// Creates a cluster without join tokens, for a service that starts it. Returns the password of `admin` if it was generated.
+/// Creates a cluster for a service that starts it. Returns the password of `admin` if it was generated.
 ///
 /// # Errors
 /// As for [`init`].
 pub async fn init_stopped(options: InitOptions) -> Result<Option<Zeroizing<String>>, NodeError> {
-    let (node, password, ()) = create(options, async |_, _| Ok(())).await?;
+    let (node, password) = init(options).await?;
     node.run(std::future::ready(())).await.map(|()| password)
 }
 
-/// `prepare` runs before the identity is written, so its failure leaves no half of a cluster that could start.
-async fn create<T>(
-    options: InitOptions,
-    prepare: impl AsyncFnOnce(&Store, CertificateIssuer) -> Result<T, NodeError>,
-) -> Result<(ControlNode, Option<Zeroizing<String>>, T), NodeError> {
+/// Creates a cluster and starts this host as its first control node. Also returns the password of `admin` if it was generated.
+///
+/// # Errors
+/// [`NodeError`] when the host already belongs to a cluster, a port is in use, or a file cannot be written.
+pub async fn init(options: InitOptions) -> Result<(ControlNode, Option<Zeroizing<String>>), NodeError> {
     options.settings.api.check().map_err(NodeError::ApiCertificate)?;
     let files = HostFiles::new(&options.data_dir);
     if let Some(record) = files.record()? {
@@ -120,13 +90,12 @@ async fn create<T>(
     if let Some(node) = record.node {
         builder.host_enroller(&store).enrol_member_node(FIRST_MEMBER, node, &name, &options.labels).await?;
     }
-    let prepared = prepare(&store, builder.certificate_issuer()).await?;
     // The host can have been a node of another cluster.
     record.node.map_or(Ok(()), |node| set_foreign_ledger_aside(&options.data_dir, node))?;
     files.write_record(&record)?;
     record_start(&files);
     let node = builder.start(store, ports)?;
-    Ok((node, password, prepared))
+    Ok((node, password))
 }
 
 fn choose_key(options: &InitOptions, files: &HostFiles) -> Result<SecretKey, NodeError> {
@@ -209,14 +178,6 @@ pub(super) fn store_config(data_dir: &std::path::Path, record: &HostRecord) -> S
     let (id, address) = member.map_or((FIRST_MEMBER, ""), |m| (m.id, m.address.as_str()));
     let name = member.map_or(record.name.as_str(), |m| m.name.as_str());
     StoreConfig { generation: record.generation, ..StoreConfig::new(store_dir(data_dir), record.cluster, id, name, address) }
-}
-
-async fn create_join_token(store: &Store, issuer: &CertificateIssuer, role: JoinRole) -> Result<String, NodeError> {
-    let state = store.local_state();
-    let request = ids::random_request_id();
-    let text = issuer.create_join_token(&state, role, request).map_err(EnrolError::from)?;
-    commit(store, request, Command::CreateJoinToken(text.record(None, None))).await?;
-    Ok(text.join_command(&control_addresses(&state)))
 }
 
 async fn commit(store: &Store, request: RequestId, command: Command) -> Result<(), NodeError> {

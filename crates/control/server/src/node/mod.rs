@@ -36,7 +36,7 @@ pub use crate::services::EnrolError;
 pub use agent_host::AgentHost;
 pub use error::NodeError;
 pub use host::Settings;
-pub use init::{BootstrapInfo, InitOptions, init, init_stopped};
+pub use init::{InitOptions, init, init_stopped};
 pub use join::{FormerNode, JoinOptions, JoinResult, join};
 pub use leadership::release_leadership;
 pub use password_reset::reset_password;

@@ -222,5 +222,10 @@ pub(super) fn incarnation(generation: ClusterIncarnation, name: &Name, member: &
 /// Returns the command for a new cluster incarnation, with its audit log entry.
 pub(super) fn audited(by: &str, action: &str, request: NewIncarnation) -> Command {
     let note = AuditContext::for_system(action, by, request.name.as_str());
-    Command::Audited(Box::new(AuditedCommand { accepted: None, note, command: Box::new(Command::BeginGeneration(request)) }))
+    Command::Audited(Box::new(AuditedCommand {
+        author: None,
+        accepted: None,
+        note,
+        command: Box::new(Command::BeginGeneration(request)),
+    }))
 }

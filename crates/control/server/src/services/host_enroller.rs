@@ -89,7 +89,7 @@ impl Applicant {
     pub(super) fn audited(&self, served_by: &str, action: &str, command: Command) -> Command {
         let address = self.from.to_canonical().to_string();
         let note = AuditContext { address, ..AuditContext::for_system(action, format!("join token {}", self.token), served_by) };
-        Command::Audited(Box::new(AuditedCommand { accepted: None, note, command: Box::new(command) }))
+        Command::Audited(Box::new(AuditedCommand { author: None, accepted: None, note, command: Box::new(command) }))
     }
 }
 

@@ -129,7 +129,7 @@ async fn a_manifest_is_refused_with_the_level_and_the_next_step() {
     let shown = admin.get("/namespaces/ci").await.expect(200);
     assert_eq!((&shown["security"], &shown["effective_security"]), (&json!("baseline"), &json!("baseline")));
     let shown = admin.get("/namespaces/other").await.expect(200);
-    assert_eq!((&shown["security"], &shown["effective_security"]), (&Value::Null, &json!("privileged")));
+    assert_eq!((&shown["security"], &shown["effective_security"]), (&Value::Null, &json!("baseline")));
     control.stop().await;
 }
 

@@ -42,7 +42,7 @@ async fn a_job_reports_a_missing_secret_and_runs_once_it_exists() {
 #[tokio::test(flavor = "multi_thread")]
 async fn output_is_read_and_followed_through_a_control_node_without_the_session() {
     let first = TestControlNode::first().await;
-    let token = first.token(JoinRole::Control);
+    let token = first.token(JoinRole::Control).await;
     let second = TestControlNode::joined("c2", &token, &[first.cluster]).await;
     let admin = first.admin().await;
     let host = Host::join("a1", &first).await;
@@ -86,7 +86,7 @@ async fn output_is_read_and_followed_through_a_control_node_without_the_session(
 #[tokio::test(flavor = "multi_thread")]
 async fn an_agent_finds_another_control_node_and_loses_nothing() {
     let first = TestControlNode::first().await;
-    let token = first.token(JoinRole::Control);
+    let token = first.token(JoinRole::Control).await;
     let second = TestControlNode::joined("c2", &token, &[first.cluster]).await;
     let third = TestControlNode::joined("c3", &token, &[first.cluster]).await;
     let admin = first.admin().await;

@@ -15,7 +15,7 @@ async fn voters(api: &Api) -> usize {
 
 pub(crate) async fn three() -> [TestControlNode; 3] {
     let first = TestControlNode::first().await;
-    let token = first.token(JoinRole::Control);
+    let token = first.token(JoinRole::Control).await;
     let second = TestControlNode::joined("c2", &token, &[first.cluster]).await;
     let third = TestControlNode::joined("c3", &token, &[first.cluster, second.cluster]).await;
     let admin = first.admin().await;
@@ -118,7 +118,7 @@ async fn each_invalid_token_has_its_own_error() {
     let make = async |body| admin.post("/cluster/tokens", &body).await.expect(200);
     let text = |token: &serde_json::Value| token["token"].as_str().unwrap().to_owned();
 
-    let agent = first.token(JoinRole::Agent);
+    let agent = first.token(JoinRole::Agent).await;
     assert!(refusal(&agent, JoinRole::Control, &at).await.contains("cannot be used to join as a control node"));
     let lied = agent.replace("_agent_", "_control_");
     assert!(refusal(&lied, JoinRole::Control, &at).await.contains("admits agents only"));

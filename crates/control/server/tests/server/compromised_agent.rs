@@ -60,7 +60,8 @@ pub(crate) struct Session {
 impl CompromisedAgent {
     pub(crate) async fn join(control: &TestControlNode) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let options = join_options(dir.path(), &control.token(JoinRole::Agent), JoinRole::Agent, "evil", &[control.cluster]);
+        let options =
+            join_options(dir.path(), &control.token(JoinRole::Agent).await, JoinRole::Agent, "evil", &[control.cluster]);
         let node = join(&options).await.unwrap().record.node.unwrap();
         let tls = Arc::new(HostTls::load(&HostFiles::new(dir.path())).unwrap());
         let identity = tls.identity().unwrap();
@@ -317,7 +318,7 @@ async fn an_agent_cannot_call_control_node_services() {
 async fn access_without_a_certificate_needs_a_token() {
     let control = TestControlNode::first().await;
     control.ready().await;
-    let token: ring_server::pki::JoinTokenText = control.token(JoinRole::Agent).parse().unwrap();
+    let token: ring_server::pki::JoinTokenText = control.token(JoinRole::Agent).await.parse().unwrap();
     let channel = dial_pinned(&control.cluster.to_string(), token.authority).await.unwrap();
     let refused = Session::over(channel.clone()).await.err().unwrap();
     assert_eq!(refused.code(), Code::Unauthenticated, "{refused:?}");

@@ -107,7 +107,8 @@ async fn an_api_token_keeps_its_scopes_and_survives_the_logout() {
 async fn a_ticket_continues_the_session_on_a_peer_until_the_logout() {
     let first = start().await;
     let cookie = cookie_of(&create(&first, &password()).await);
-    let second = TestControlNode::joined_with("c2", &first.token(JoinRole::Control), &[first.cluster], settings(None)).await;
+    let second =
+        TestControlNode::joined_with("c2", &first.token(JoinRole::Control).await, &[first.cluster], settings(None)).await;
     second.ready().await;
     let (session, url) = (call(&first, Method::GET, "/session", &cookie).await.expect(200), format!("http://{}", second.api));
     assert_eq!(session["peers"], json!([{ "name": "c2", "url": url }]));

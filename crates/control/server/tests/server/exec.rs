@@ -126,7 +126,7 @@ async fn errors_are_returned_before_the_upgrade() {
 #[tokio::test(flavor = "multi_thread")]
 async fn exec_is_relayed_through_a_control_node_without_the_session() {
     let Scene { control: first, host, id, instance, .. } = scene(FakeExec::Echoes).await;
-    let second = ControlNode::joined("c2", &first.token(JoinRole::Control), &[first.cluster]).await;
+    let second = ControlNode::joined("c2", &first.token(JoinRole::Control).await, &[first.cluster]).await;
     let elsewhere = second.admin().await;
     let ExecSession { mut receiver, mut sender } = begin(&elsewhere, id).await;
     // The data exceeds all windows together, so each side must confirm messages.
@@ -282,6 +282,7 @@ async fn an_unresponsive_or_disconnected_client_ends_its_command() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_ends_with_the_token_that_began_it() {
     let Scene { control, admin, host, id, instance } = scene(FakeExec::Hangs).await;
+    admin.set_level("ns", Some("privileged")).await.expect(200);
     let scopes = json!(["deployments:write"]);
     let token = admin.post("/tokens", &json!({ "name": "ci", "scopes": scopes })).await.expect(200);
     let mut session = begin(&admin.with_token(token["token"].as_str().unwrap()), id).await;

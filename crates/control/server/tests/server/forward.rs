@@ -65,7 +65,7 @@ async fn pass(from: &mut TcpStream, to: &mut TcpStream, count: u32) {
 #[tokio::test(flavor = "multi_thread")]
 async fn each_direction_continues_after_the_end_of_the_other() {
     let scene = Scene::new().await;
-    let second = TestControlNode::joined("c2", &scene.control.token(JoinRole::Control), &[scene.control.cluster]).await;
+    let second = TestControlNode::joined("c2", &scene.control.token(JoinRole::Control).await, &[scene.control.cluster]).await;
     for api in [&scene.admin, &second.admin().await] {
         let ((user, program), (other_user, other_program)) = (scene.connect(api).await, scene.connect(api).await);
         for (mut first, mut last) in [(user, program), (other_program, other_user)] {
@@ -93,6 +93,7 @@ async fn a_pool_of_connections_works_beside_a_reader_that_has_stopped() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_revoked_token_resets_both_ends() {
     let scene = Scene::new().await;
+    scene.admin.set_level("ns", Some("privileged")).await.expect(200);
     let token = scene.admin.post("/tokens", &json!({ "name": "laptop", "scopes": ["deployments:write"] })).await.expect(200);
     let (user, program) = scene.connect(&scene.admin.with_token(token["token"].as_str().unwrap())).await;
     assert!(scene.admin.get("/namespaces/ns/audit").await.expect(200).to_string().contains("asked to connect to port"));
@@ -109,15 +110,13 @@ async fn a_closed_port_and_a_stricter_level_are_explained() {
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let query = ForwardQuery::new(closed.local_addr().unwrap().port(), None);
-    let refusal = async || match scene.admin.client().forward(scene.id, &query).await.err().unwrap() {
+    let pipeline = scene.admin.new_token("pipeline", &["deployments:write"]).await;
+    scene.admin.set_level("ns", Some("privileged")).await.expect(200);
+    let refusal = async || match pipeline.client().forward(scene.id, &query).await.err().unwrap() {
         ClientError::Problem(problem) => problem.detail,
         other => panic!("{other}"),
     };
     assert!(refusal().await.contains("listens on 0.0.0.0"));
-    scene
-        .admin
-        .send(reqwest::Method::PUT, "/namespaces/ns/security", Some(&json!({ "level": "baseline" })), &[])
-        .await
-        .expect(200);
-    assert!(refusal().await.contains("shares all ports of its host"));
+    scene.admin.set_level("ns", Some("baseline")).await.expect(200);
+    assert!(refusal().await.contains("reaches its host through runtime"));
 }

@@ -34,7 +34,7 @@ async fn kinds(api: &Api) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn health_is_replicated_and_every_control_node_serves_its_history() {
     let first = TestControlNode::first().await;
-    let token = first.token(JoinRole::Control);
+    let token = first.token(JoinRole::Control).await;
     let second = TestControlNode::joined("c2", &token, &[first.cluster]).await;
     let (here, elsewhere) = (first.admin().await, second.admin().await);
     let host = Host::join("a1", &first).await;

@@ -35,7 +35,8 @@ impl Host {
 
     async fn join_and_start(name: &str, control: &TestControlNode, kind: RuntimeKind, ingress: Option<Arc<dyn Ingress>>) -> Self {
         let host = Self { dir: tempfile::tempdir().unwrap(), runtime: FakeRuntime::new(kind), stop: CancellationToken::new() };
-        let options = join_options(host.dir.path(), &control.token(JoinRole::Agent), JoinRole::Agent, name, &[control.cluster]);
+        let options =
+            join_options(host.dir.path(), &control.token(JoinRole::Agent).await, JoinRole::Agent, name, &[control.cluster]);
         join(&options).await.unwrap();
         host.start(vec![control.cluster.to_string()], ingress);
         host

@@ -179,7 +179,7 @@ async fn a_certificate_is_renewed_without_a_restart() {
 async fn a_control_node_that_joins_is_trusted_by_the_same_pin() {
     let first = TestControlNode::first().await;
     first.ready().await;
-    let token = first.token(JoinRole::Control);
+    let token = first.token(JoinRole::Control).await;
     let second = TestControlNode::joined_with("c2", &token, &[first.cluster], settings(ApiTlsMode::Cluster)).await;
     let (_, authority) = HostFiles::new(first.dir.path()).certificates().unwrap();
     let pinned = over_tls(&second, Trust::pinned(&fingerprint(&authority)).unwrap());

@@ -72,7 +72,7 @@ async fn a_control_node_without_the_session_searches_and_a_deleted_namespace_los
     let admin = first.admin().await;
     let host = Host::join("a1", &first).await;
     run_and_delete(&admin, &host, "shop", "order").await;
-    let second = TestControlNode::joined("c2", &first.token(JoinRole::Control), &[first.cluster]).await;
+    let second = TestControlNode::joined("c2", &first.token(JoinRole::Control).await, &[first.cluster]).await;
     let elsewhere = second.admin().await;
     assert_eq!(search(&elsewhere, "shop").await, ["j: order"]);
     let files = || std::fs::read_dir(host.dir().join("agent/log-archive")).unwrap().count();

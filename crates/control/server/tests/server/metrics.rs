@@ -127,7 +127,7 @@ async fn a_node_reports_its_usage_until_its_agent_stops() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_scrape_needs_no_leader() {
     let first = TestControlNode::first().await;
-    let second = TestControlNode::joined("c2", &first.token(JoinRole::Control), &[first.cluster]).await;
+    let second = TestControlNode::joined("c2", &first.token(JoinRole::Control).await, &[first.cluster]).await;
     let admin = second.admin().await;
     apply(&admin, "ns", "backup", scheduled()).await;
     let sample = r#"ring_schedule_lateness_seconds{deployment="backup",namespace="ns",runtime="process"} 0"#;

@@ -112,6 +112,8 @@ async fn roles_and_scopes_limit_permissions() {
     }
     let viewer = control.anonymous().login("viewer", "p").await;
     let operator = control.anonymous().login("operator", "p").await;
+    operator.post("/namespaces", &json!({ "name": "ns" })).await.expect(200);
+    admin.set_level("ns", Some("privileged")).await.expect(200);
     operator.post("/deployments", &job("ns", "one")).await.expect(200);
     assert_eq!(viewer.get("/deployments").await.expect(200).as_array().unwrap().len(), 1);
     assert_eq!(viewer.post("/deployments", &job("ns", "two")).await.code(), "auth.forbidden");

@@ -50,8 +50,9 @@ async fn a_suspended_schedule_starts_a_valid_manual_run_once() {
     let rejected = admin.post("/deployments", &job_with("ns", "after", dependency)).await.expect(422);
     assert!(rejected.to_string().contains("has a schedule"), "{rejected}");
 
-    admin.send(Method::PUT, "/namespaces/ns/security", Some(&json!({ "level": "restricted" })), &[]).await.expect(200);
-    assert_eq!(admin.post(&path, &body).await.status, 422, "the security level forbids processes");
+    let idle = apply(&admin, "ns", "idle", scheduled()).await;
+    admin.set_level("ns", Some("restricted")).await.expect(200);
+    assert_eq!(admin.post(&format!("/schedules/{idle}/run"), &body).await.status, 422, "the security level forbids processes");
     control.stop().await;
 }
 

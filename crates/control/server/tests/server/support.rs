@@ -9,7 +9,7 @@ use std::time::Duration;
 use reqwest::{Method, StatusCode};
 use ring_api::errors::ErrorCode;
 use ring_server::JoinRole;
-use ring_server::node::{BootstrapInfo, ControlNode, InitOptions, JoinOptions, Settings, StartOptions, init, join};
+use ring_server::node::{ControlNode, InitOptions, JoinOptions, Settings, StartOptions, init, join};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
@@ -23,7 +23,6 @@ pub(crate) struct TestControlNode {
     pub(crate) dir: TempDir,
     pub(crate) api: SocketAddr,
     pub(crate) cluster: SocketAddr,
-    pub(crate) bootstrap: Option<BootstrapInfo>,
     /// The store, for commands without a route.
     pub(crate) store: ring_store::Store,
     login: String,
@@ -62,8 +61,8 @@ impl TestControlNode {
             prepared_key: None,
             settings,
         };
-        let (node, words) = init(options).await.map_err(|error| error.to_string())?;
-        Ok(Self::run(dir, node, cluster, Some(words)))
+        let (node, _) = init(options).await.map_err(|error| error.to_string())?;
+        Ok(Self::run(dir, node, cluster))
     }
 
     /// A control node that joins with `token`.
@@ -81,14 +80,14 @@ impl TestControlNode {
         };
         join(&options).await.unwrap();
         let node = ControlNode::start(StartOptions { settings, ..start_options(dir.path()) }).await.unwrap();
-        Self::run(dir, node, cluster, None)
+        Self::run(dir, node, cluster)
     }
 
-    fn run(dir: TempDir, node: ControlNode, cluster: SocketAddr, words: Option<BootstrapInfo>) -> Self {
+    fn run(dir: TempDir, node: ControlNode, cluster: SocketAddr) -> Self {
         let (api, login, stop) = (node.api_address(), node.api_notice().login.clone(), CancellationToken::new());
         let store = node.store().clone();
         let running = tokio::spawn(node.run(stop.clone().cancelled_owned()));
-        Self { dir, api, cluster, bootstrap: words, store, login, stop, running }
+        Self { dir, api, cluster, store, login, stop, running }
     }
 
     /// The login command that the control node prints.
@@ -113,14 +112,14 @@ impl TestControlNode {
     /// Starts the control node again from its directory.
     pub(crate) async fn restart((dir, cluster): (TempDir, SocketAddr)) -> Self {
         let node = ControlNode::start(start_options(dir.path())).await.unwrap();
-        Self::run(dir, node, cluster, None)
+        Self::run(dir, node, cluster)
     }
 
-    /// The token in a printed join command.
-    pub(crate) fn token(&self, role: JoinRole) -> String {
-        let words = self.bootstrap.as_ref().unwrap();
-        let command = if role == JoinRole::Control { &words.join_control } else { &words.join_agent };
-        command.rsplit(' ').next().unwrap().to_owned()
+    /// A new join token.
+    pub(crate) async fn token(&self, role: JoinRole) -> String {
+        let role = if role == JoinRole::Control { "control" } else { "agent" };
+        let made = self.admin().await.post("/cluster/tokens", &json!({ "role": role })).await.expect(200);
+        made["token"].as_str().unwrap().to_owned()
     }
 
     pub(crate) async fn ready(&self) {
@@ -224,6 +223,16 @@ impl Api {
 
     pub(crate) fn token(&self) -> &str {
         self.token.as_deref().unwrap()
+    }
+
+    /// A caller with a new API token of this user.
+    pub(crate) async fn new_token(&self, name: &str, scopes: &[&str]) -> Self {
+        let made = self.post("/tokens", &json!({ "name": name, "scopes": scopes })).await.expect(200);
+        self.with_token(made["token"].as_str().unwrap())
+    }
+
+    pub(crate) async fn set_level(&self, namespace: &str, level: Option<&str>) -> Answer {
+        self.send(Method::PUT, &format!("/namespaces/{namespace}/security"), Some(&json!({ "level": level })), &[]).await
     }
 
     pub(crate) fn with_token(&self, token: &str) -> Self {

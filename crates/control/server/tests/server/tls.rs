@@ -76,7 +76,9 @@ async fn an_agent_certificate_cannot_access_control_node_services() {
     let control = TestControlNode::first().await;
     control.ready().await;
     let dir = tempfile::tempdir().unwrap();
-    join(&join_options(dir.path(), &control.token(JoinRole::Agent), JoinRole::Agent, "a", &[control.cluster])).await.unwrap();
+    join(&join_options(dir.path(), &control.token(JoinRole::Agent).await, JoinRole::Agent, "a", &[control.cluster]))
+        .await
+        .unwrap();
     let dialer = Dialer::new(Arc::new(HostTls::load(&HostFiles::new(dir.path())).unwrap()));
     let channel = dialer.dial(&control.cluster.to_string(), ExpectedMember::AnyMember).await.unwrap();
     let mut raft = ring_proto::raft::v1::raft_service_client::RaftServiceClient::new(channel.clone());

@@ -277,6 +277,7 @@ mod tests {
             Row::Namespace(Arc::new(Namespace {
                 name,
                 security: None,
+                keeps_host_access: false,
                 job_retention: None,
                 created_at: Timestamp(5),
                 version: Revision(3),

@@ -13,9 +13,10 @@ use super::{Client, ClientError};
 use crate::LOGS_INCOMPLETE;
 use crate::model::{
     ApplyReply, AuditEntry, ClusterStatus, Config, CreateJoinToken, CreateNamespace, CreateToken, CreateUser, CreateVolume,
-    Deployment, DeploymentEvent, DeploymentMetrics, Health, HealthCheckResult, JoinToken, KeyRotation, LogGaps, LogItem, LogLine,
-    LoginReply, LoginRequest, Member, Move, Namespace, Node, NodePatch, NodeUsage, ObjectReply, PlanReply, Prune, PruneReply,
-    PutSecret, Rebalance, RebalanceRequest, RevisionReply, ScaleDeployment, Secret, Token, TransferLeader, User, Volume,
+    DeletedUser, Deployment, DeploymentEvent, DeploymentMetrics, Health, HealthCheckResult, JoinToken, KeyRotation, LogGaps,
+    LogItem, LogLine, LoginReply, LoginRequest, Member, Move, Namespace, Node, NodePatch, NodeUsage, ObjectReply, PlanReply,
+    Prune, PruneReply, PutSecret, Rebalance, RebalanceRequest, RevisionReply, ScaleDeployment, Secret, Token, TransferLeader,
+    User, Volume,
 };
 use crate::query::{AuditQuery, DeploymentQuery, EventQuery, HealthCheckQuery, LogQuery};
 
@@ -357,7 +358,7 @@ impl Client {
     }
 
     /// Deletes a user.
-    pub async fn delete_user(&self, id: UserId) -> Reply<RevisionReply> {
+    pub async fn delete_user(&self, id: UserId) -> Reply<DeletedUser> {
         self.delete_at(&format!("/users/{id}")).await
     }
 

@@ -64,6 +64,9 @@ pub struct User {
     pub username: String,
     /// Role.
     pub role: Role,
+    /// Namespaces that the user can access. Empty for all.
+    #[serde(default)]
+    pub namespaces: Vec<String>,
     /// Creation time.
     #[serde(default)]
     pub created_at: Option<Timestamp>,
@@ -86,6 +89,18 @@ pub struct CreateUser {
     /// Role. The default is `viewer`.
     #[serde(default)]
     pub role: Role,
+    /// Limits a viewer or an operator to these namespaces.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub namespaces: Vec<String>,
+}
+
+/// Reply to `DELETE /users/{id}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct DeletedUser {
+    /// Names of the API tokens that have ended with the user.
+    pub revoked_tokens: Vec<String>,
+    /// Revision of the change.
+    pub revision: u64,
 }
 
 /// Body of `PUT /users/{id}`. Absent fields keep their values.
@@ -102,6 +117,9 @@ pub struct ChangeUser {
     /// New role. It ends the login sessions of the user and revokes the API tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
+    /// New namespaces, or an empty list for all. A change ends the login sessions of the user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespaces: Option<Vec<String>>,
     /// With a new password: also revoke the API tokens of the user.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub revoke_tokens: bool,

@@ -225,6 +225,9 @@ pub struct ClusterStatus {
     /// Rotation of the certificate authority, if one is in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authority_rotation: Option<AuthorityRotation>,
+    /// The visible namespaces in which each caller who may deploy has root access to hosts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub privileged_namespaces: Vec<String>,
 }
 
 /// A rotation of the certificate authority. Until it ends, hosts trust the old and the new one.

@@ -42,7 +42,7 @@ mod volume;
 mod warning;
 mod webhook;
 
-pub use access::{ChangePassword, ChangeUser, CreateToken, CreateUser, LoginReply, LoginRequest, Role, Token, User};
+pub use access::{ChangePassword, ChangeUser, CreateToken, CreateUser, DeletedUser, LoginReply, LoginRequest, Role, Token, User};
 pub use apply::{Applied, ApplyOutcome, ApplyReply, ApplyRequest, Outdated};
 pub use audit::{AuditEntry, AuditObject, AuditOutcome};
 pub use backup::{

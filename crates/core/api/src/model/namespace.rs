@@ -29,7 +29,7 @@ pub struct Namespace {
     /// Security level of the namespace. Null: the default of the control nodes.
     #[serde(default)]
     pub security: Option<SecurityLevel>,
-    /// Effective security level.
+    /// The level for callers who are no administrators.
     #[serde(default)]
     pub effective_security: Option<SecurityLevel>,
     /// Revision of the last change.

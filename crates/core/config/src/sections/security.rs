@@ -15,7 +15,7 @@ section! {
                  control nodes",
                 r#""baseline""#,
             )
-            .default("privileged");
+            .default("privileged for administrators, otherwise baseline");
         allowed_capabilities: Option<Vec<String>> =>
             key(
                 "on nodes: if set, `cap_add` can contain only these capabilities, and privileged containers need `ALL`",

@@ -91,6 +91,7 @@ fn state(state: &mut State) {
     edit_specifications(state, remove_repeats);
     edit_specifications(state, defaults::keep_anonymous_volumes);
     defaults::schedule_snapshots(state);
+    defaults::keep_host_access(state);
 }
 
 /// A job that ended before format 6 has no verdict. It gets the one that the planner derives, so no plan has to rewrite it.

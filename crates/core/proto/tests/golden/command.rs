@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use ring_state::{
     Action, ApplyConfig, ApplyDeployment, AuditedCommand, Bootstrap, CaConfirm, CaPhase, CaStep, Command, CreateVolume,
-    EnrolMember, EnrolNode, Entry, InstanceReport, MigrationRequest, NewCa, NewDataKey, NodeChange, NodeUpdate, PlacementNote,
-    Rebalance, Rekey, RekeyedValue, ReplaceDeployment, Role, RolloutPhase, SealedValue, TokenRotation, TokenUse, UserUpdate,
+    EnrolMember, EnrolNode, Entry, InstanceReport, MigrationRequest, NewCa, NewDataKey, NewUser, NodeChange, NodeUpdate,
+    PlacementNote, Rebalance, Rekey, RekeyedValue, ReplaceDeployment, Role, RolloutPhase, SealedValue, TokenRotation, TokenUse,
+    UserUpdate,
 };
 use ring_types::{
     Condition, DataFormat, DeploymentStatus, Epoch, ExitOutcome, Goal, InstanceState, KeyId, MemberId, NodeInfo, NodeStatus,
@@ -154,7 +155,7 @@ fn objects() -> Vec<Command> {
 fn audit() -> Vec<Command> {
     let command = Box::new(Command::DeleteDeployments { ids: vec![DEPLOYMENT] });
     vec![
-        Command::Audited(Box::new(AuditedCommand { accepted: None, note: object::audit_note(), command })),
+        Command::Audited(Box::new(AuditedCommand { author: None, accepted: None, note: object::audit_note(), command })),
         Command::RecordAudit { records: vec![object::audit_record()] },
     ]
 }
@@ -248,8 +249,16 @@ pub(crate) fn fourth_level() -> [(&'static str, Command); 4] {
         hold: true,
     };
     let report = InstanceReport { prepared: true, ..InstanceReport::new(INSTANCE, InstanceState::Preparing) };
-    let update =
-        UserUpdate { id: USER, username: None, password_hash: None, role: None, revoke_tokens: true, expected_version: None };
+    let update = UserUpdate {
+        id: USER,
+        username: None,
+        password_hash: None,
+        role: None,
+        namespaces: Vec::new(),
+        all_namespaces: false,
+        revoke_tokens: true,
+        expected_version: None,
+    };
     let config = ApplyConfig { binary: [("logo".to_owned(), vec![0xff, 0, 0xe4])].into(), ..config() };
     let (namespaces, configs) = (Vec::new(), vec![config]);
     [
@@ -276,12 +285,20 @@ pub(crate) fn drained_until_return() -> Command {
 
 fn access() -> Vec<Command> {
     vec![
-        Command::CreateUser { id: USER, username: name("alice"), password_hash: "$argon2id$x".to_owned(), role: Role::Admin },
+        Command::CreateUser(NewUser {
+            id: USER,
+            username: name("alice"),
+            password_hash: "$argon2id$x".to_owned(),
+            role: Role::Admin,
+            namespaces: Vec::new(),
+        }),
         Command::UpdateUser(UserUpdate {
             id: USER,
             username: Some(name("bob")),
             password_hash: Some("$argon2id$y".to_owned()),
             role: Some(Role::Viewer),
+            namespaces: Vec::new(),
+            all_namespaces: false,
             revoke_tokens: false,
             expected_version: None,
         }),

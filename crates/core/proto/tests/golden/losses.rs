@@ -34,7 +34,15 @@ fn accepted_losses_and_the_places_of_data_keep_their_bytes() {
     let (namespaces, configs, secrets) = Default::default();
     let command = Box::new(Command::Apply { namespaces, configs, secrets, deployments, force: false, rollout_deadline: None });
     let accepted = Some("data-hidden:shop/db,file-omitted".parse().unwrap());
-    check_wire("accepting_apply", &Command::Audited(Box::new(AuditedCommand { accepted, note: object::audit_note(), command })));
+    check_wire(
+        "accepting_apply",
+        &Command::Audited(Box::new(AuditedCommand {
+            author: Some("admin (token ci)".to_owned()),
+            accepted,
+            note: object::audit_note(),
+            command,
+        })),
+    );
 
     let policy = BackupPolicy::new("offsite".into(), BackupMode::Pause);
     let work = TransferWork::Backup { policy, deployment: String::new(), check_part: 0, origin: Some(BackupOrigin::Manual) };

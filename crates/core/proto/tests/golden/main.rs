@@ -6,6 +6,7 @@
 
 #![allow(clippy::unwrap_used)] // Tests may panic.
 
+mod access;
 mod command;
 mod data;
 mod host;

@@ -23,7 +23,15 @@ pub(crate) fn commands() -> Vec<Command> {
 }
 
 pub(crate) fn namespace(text: &str) -> Namespace {
-    Namespace { name: name(text), security: None, job_retention: None, network: false, created_at: AT, version: Revision(3) }
+    Namespace {
+        name: name(text),
+        security: None,
+        keeps_host_access: false,
+        job_retention: None,
+        network: false,
+        created_at: AT,
+        version: Revision(3),
+    }
 }
 
 pub(crate) fn rows() -> [(&'static str, Row); 5] {

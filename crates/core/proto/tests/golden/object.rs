@@ -77,6 +77,7 @@ fn objects() -> Vec<Row> {
             version,
         })),
         Row::User(Arc::new(Account {
+            namespaces: Vec::new(),
             id: USER,
             username: name("alice"),
             password_hash: "$argon2id$x".to_owned(),
@@ -372,6 +373,7 @@ pub(crate) fn fourth_level() -> [(&'static str, Row); 5] {
     let namespace = Namespace {
         name: name("shop"),
         security: Some(SecurityLevel::Baseline),
+        keeps_host_access: false,
         job_retention: None,
         created_at: AT,
         version: VERSION,

@@ -39,6 +39,8 @@ pub(crate) fn commands() -> [(&'static str, Command); 6] {
                 username: None,
                 password_hash: Some("$argon2id$z".to_owned()),
                 role: None,
+                namespaces: Vec::new(),
+                all_namespaces: false,
                 revoke_tokens: false,
                 expected_version: Some(Revision(7)),
             }),

@@ -2,26 +2,20 @@
 
 use std::sync::Arc;
 
-use ring_types::{Name, TokenId, UserId};
+use ring_types::{TokenId, UserId};
 
 use super::{CommandResult, Tx};
 use crate::commands::refusal::reason;
-use crate::{Account, ApiToken, RefusalReason, Reply, Role, Row, RowKey, Table, TokenRotation, TokenUse, UserUpdate};
+use crate::{Account, ApiToken, NewUser, RefusalReason, Reply, Role, Row, RowKey, Table, TokenRotation, TokenUse, UserUpdate};
 
 impl Tx<'_> {
-    pub(super) fn create_user(&mut self, id: UserId, username: &Name, password_hash: &str, role: Role) -> CommandResult {
-        if self.state.user_named(username).is_some() {
-            return Err(RefusalReason::exists(Table::User, username));
+    pub(super) fn create_user(&mut self, user: NewUser) -> CommandResult {
+        let NewUser { id, username, password_hash, role, namespaces } = user;
+        if self.state.user_named(&username).is_some() {
+            return Err(RefusalReason::exists(Table::User, &username));
         }
-        let account = Account {
-            id,
-            username: username.clone(),
-            password_hash: password_hash.to_owned(),
-            role,
-            created_at: self.at,
-            updated_at: self.at,
-            version: self.revision,
-        };
+        let (created_at, updated_at, version) = (self.at, self.at, self.revision);
+        let account = Account { id, username, password_hash, role, namespaces, created_at, updated_at, version };
         self.put(Row::User(Arc::new(account)));
         Ok(Reply::Done)
     }
@@ -44,18 +38,21 @@ impl Tx<'_> {
         changed.username = update.username.clone().unwrap_or(changed.username);
         changed.password_hash = update.password_hash.clone().unwrap_or(changed.password_hash);
         changed.role = update.role.unwrap_or(changed.role);
+        if update.all_namespaces || !update.namespaces.is_empty() {
+            changed.namespaces.clone_from(&update.namespaces);
+        }
         changed.updated_at = self.at;
         changed.version = self.revision;
-        let new_role = changed.role != current.role;
+        let new_rights = changed.role != current.role || changed.namespaces != current.namespaces;
         self.put(Row::User(Arc::new(changed)));
-        self.revoke_after(update, new_role);
+        self.revoke_after(update, new_rights);
         Ok(Reply::Done)
     }
 
     /// Deletes the sessions and tokens that a change of the user invalidates.
-    fn revoke_after(&mut self, update: &UserUpdate, new_role: bool) {
+    fn revoke_after(&mut self, update: &UserUpdate, new_rights: bool) {
         let new_password = update.password_hash.is_some();
-        if new_role || update.revoke_tokens {
+        if new_rights || update.revoke_tokens {
             self.revoke(update.id, |_| true);
         } else if new_password {
             self.revoke(update.id, |token| token.name.is_empty());

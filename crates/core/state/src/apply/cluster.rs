@@ -12,8 +12,8 @@ use super::timeline::Happening;
 use super::{CommandResult, Tx};
 use crate::commands::refusal::reason;
 use crate::{
-    Bootstrap, ClusterMeta, Drain, EnrolMember, EnrolNode, EventLevel, FormatRow, JoinRole, JoinToken, Member, MemberState, Node,
-    NodeChange, NodeHost, NodeUpdate, RefusalReason, Remains, Reply, Role, Row, RowKey, Subject, Table,
+    Bootstrap, ClusterMeta, Drain, EnrolMember, EnrolNode, EventLevel, FormatRow, JoinRole, JoinToken, Member, MemberState,
+    NewUser, Node, NodeChange, NodeHost, NodeUpdate, RefusalReason, Remains, Reply, Role, Row, RowKey, Subject, Table,
 };
 
 impl Tx<'_> {
@@ -53,7 +53,8 @@ impl Tx<'_> {
         self.put(Row::Member(Arc::new(member)));
         self.put(Row::Level(FormatRow { format: DataFormat::CURRENT }));
         if let Ok(name) = Name::new("admin") {
-            self.create_user(request.admin, &name, &request.admin_password_hash, Role::Admin)?;
+            let (id, password_hash) = (request.admin, request.admin_password_hash.clone());
+            self.create_user(NewUser { id, username: name, password_hash, role: Role::Admin, namespaces: Vec::new() })?;
         }
         Ok(Reply::Done)
     }

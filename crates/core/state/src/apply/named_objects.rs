@@ -16,6 +16,7 @@ impl Tx<'_> {
             let namespace = Namespace {
                 name: name.clone(),
                 security: None,
+                keeps_host_access: false,
                 job_retention: None,
                 network,
                 created_at: self.at,
@@ -35,7 +36,7 @@ impl Tx<'_> {
 
     pub(super) fn set_namespace_security(&mut self, name: &Name, security: Option<SecurityLevel>) -> CommandResult {
         let current = self.state.namespace(name).ok_or_else(|| RefusalReason::not_found(Table::Namespace, name))?;
-        let changed = Namespace { security, version: self.revision, ..Namespace::clone(current) };
+        let changed = Namespace { security, keeps_host_access: false, version: self.revision, ..Namespace::clone(current) };
         self.put(Row::Namespace(Arc::new(changed)));
         Ok(Reply::Done)
     }

@@ -12,7 +12,7 @@ use ring_types::{
 use crate::{
     Action, ApiToken, ApplySecret, AuditRecord, AuditedCommand, BackupCommand, CaConfirm, CaStep, CreateVolume, HookCommand,
     HostCommand, ImageCommand, IngressCommand, InstanceReport, JoinToken, LostRuntime, NewCa, NewDataKey, NewIncarnation,
-    NodeChange, NodeUpdate, PlainId, PlainObject, Rebalance, RegistryPassword, Rekey, ReleaseCommand, ReplaceDeployment, Role,
+    NewUser, NodeChange, NodeUpdate, PlainId, PlainObject, Rebalance, RegistryPassword, Rekey, ReleaseCommand, ReplaceDeployment,
     RunSchedule, TokenRotation, TokenUse, TransferCommand, TrustCommand, UserUpdate,
 };
 
@@ -194,15 +194,7 @@ pub enum Command {
     },
     /// Changes an object of a plain kind.
     Plain(PlainCommand),
-    CreateUser {
-        id: UserId,
-        /// Login name.
-        username: Name,
-        /// Password hash, argon2id as PHC string.
-        password_hash: String,
-        /// Role of the user.
-        role: Role,
-    },
+    CreateUser(NewUser),
     /// Changes a user.
     UpdateUser(UserUpdate),
     /// Deletes a user with all tokens.

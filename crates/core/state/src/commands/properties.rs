@@ -106,7 +106,7 @@ impl Command {
             Self::DeleteConfig { id, .. } => (Unchanged, Anytime, Objects::PlainById(PlainId::Config(*id))),
             Self::CreateVolume(new) => (Unchanged, Anytime, Named("volume", &new.namespace, &new.name, &new.id)),
             Self::DeleteVolume { id, .. } => (Unchanged, Anytime, Objects::Volume(*id)),
-            Self::CreateUser { id, username, .. } => (Unchanged, Anytime, Global("user", username.as_str(), id)),
+            Self::CreateUser(user) => (Unchanged, Anytime, Global("user", user.username.as_str(), &user.id)),
             Self::UpdateUser(update) => (Revoked, Anytime, Objects::User(update.id)),
             Self::DeleteUser { id } => (Revoked, Anytime, Objects::User(*id)),
             Self::CreateToken(new) => (Unchanged, Anytime, Global("token", &new.name, &new.id)),

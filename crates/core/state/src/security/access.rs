@@ -4,6 +4,18 @@ use ring_types::{Name, Revision, Timestamp, TokenId, UserId};
 
 use crate::{Role, Scope, TrustedIdentity};
 
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewUser {
+    pub id: UserId,
+    /// Login name.
+    pub username: Name,
+    /// Password hash, argon2id as PHC string.
+    pub password_hash: String,
+    pub role: Role,
+    /// Empty for all.
+    pub namespaces: Vec<Name>,
+}
+
 /// A change of a user. None leaves a field unchanged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UserUpdate {
@@ -13,10 +25,30 @@ pub struct UserUpdate {
     pub password_hash: Option<String>,
     /// New role. This revokes all tokens of the user.
     pub role: Option<Role>,
+    /// New namespaces, unless the list is empty. This revokes all tokens of the user.
+    pub namespaces: Vec<Name>,
+    /// Removes the limit to namespaces.
+    pub all_namespaces: bool,
     /// Also revokes the API tokens.
     pub revoke_tokens: bool,
     /// The version of the user whose password the caller has proved. Any other version rejects the change.
     pub expected_version: Option<Revision>,
+}
+
+impl UserUpdate {
+    /// Changes nothing.
+    pub const fn of(id: UserId) -> Self {
+        Self {
+            id,
+            username: None,
+            password_hash: None,
+            role: None,
+            namespaces: Vec::new(),
+            all_namespaces: false,
+            revoke_tokens: false,
+            expected_version: None,
+        }
+    }
 }
 
 /// A login session or an API token. The state contains only its hash.

@@ -27,6 +27,8 @@ pub struct Account {
     pub password_hash: String,
     /// Permissions of the user.
     pub role: Role,
+    /// The namespaces that the user can access. Empty for all, as for each administrator.
+    pub namespaces: Vec<Name>,
     /// Creation time.
     pub created_at: Timestamp,
     /// Time of the last change.

@@ -50,6 +50,8 @@ pub struct AuditedCommand {
     pub command: Box<Command>,
     /// The command is refused if it has another harmful consequence. None for the commands of hosts, which are not checked.
     pub accepted: Option<Accepted>,
+    /// How events name the caller, if that is more than the user of the note.
+    pub author: Option<String>,
 }
 
 /// An affected object.

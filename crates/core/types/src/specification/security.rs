@@ -17,11 +17,10 @@ use crate::specification::mount::is_export;
 use crate::{NetworkMode, Probe, Rule, RuntimeKind, Specification, Violation, VolumeKind};
 
 /// The security level of a namespace, from the most access to the least.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SecurityLevel {
     /// All fields of a specification are allowed.
-    #[default]
     Privileged,
     /// The same access to the host as a container has by default.
     Baseline,

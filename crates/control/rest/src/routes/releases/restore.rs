@@ -129,6 +129,11 @@ impl Restore {
             matches!(command, ReleaseCommand::Abort(_)) && member.deployment.is_some_and(|id| self.state.deployment(id).is_some())
         };
         let started = members.iter().filter(|member| !member.runs_once() && !is_kept(member));
-        auth::check_security_levels(&self.app, started.map(|member| (member.spec.name.as_str(), &*member.spec)), &self.state)
+        auth::check_security_levels(
+            &self.app,
+            &self.caller,
+            started.map(|member| (member.spec.name.as_str(), &*member.spec)),
+            &self.state,
+        )
     }
 }

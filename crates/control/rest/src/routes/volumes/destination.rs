@@ -112,7 +112,7 @@ pub(super) fn select_runtime(
     let available = || RuntimeKind::ALL.iter().copied().find(|runtime| state.nodes().any(|node| has_runtime(node, *runtime)));
     let runtime = requested.or(user.map(|user| user.runtime)).or(fallback).or_else(available).unwrap_or(RuntimeKind::Docker);
     // An archive can contain setuid programs, so only a namespace that may run this runtime may fill its folders.
-    let violations =
-        app.security.violations(state, &Specification::new(namespace.clone(), name.clone(), Kind::Job, runtime, "image"));
+    let job = Specification::new(namespace.clone(), name.clone(), Kind::Job, runtime, "image");
+    let violations = app.security.violations(state, &job, caller.clearance());
     if violations.is_empty() { Ok(runtime) } else { Err(ApiError::invalid(violations)) }
 }

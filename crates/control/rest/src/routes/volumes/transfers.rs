@@ -119,7 +119,7 @@ async fn cancel_transfer(
     Id(id): Id<TransferId>,
 ) -> Result<Json<Transfer>> {
     find(&app.store.read().await?, &caller, id)?;
-    let message = format!("cancelled by {}", caller.name());
+    let message = format!("cancelled by {}", caller.actor());
     let (_, state) = app.commit_and_read(&request, TransferCommand::Fail { id, message }.into()).await?;
     find(&state, &caller, id)
 }

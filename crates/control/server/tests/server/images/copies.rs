@@ -53,7 +53,7 @@ async fn a_full_control_node_prevents_a_push_and_the_removal_of_the_last_copy() 
     let (first, image) = (TestControlNode::first().await, TestImage::new(&[1]));
     let admin = first.admin().await;
     image.push(&admin.client(), "1").await.unwrap();
-    let second = TestControlNode::joined_with("c2", &first.token(JoinRole::Control), &[first.cluster], with_quota(0)).await;
+    let second = TestControlNode::joined_with("c2", &first.token(JoinRole::Control).await, &[first.cluster], with_quota(0)).await;
     eventually("two voters", async || first.store.status().voters.len() == 2).await;
     let error = TestImage::new(&[2]).push(&admin.client(), "2").await.unwrap_err().to_string();
     assert!(error.contains("'c2'") && error.contains("quota"), "{error}");

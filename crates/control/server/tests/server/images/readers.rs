@@ -22,7 +22,7 @@ use crate::support::{TestControlNode, eventually, join_options};
 /// Registers a node without an agent, and connects with its certificate.
 async fn node(control: &TestControlNode) -> Channel {
     let dir = tempfile::tempdir().unwrap();
-    let options = join_options(dir.path(), &control.token(JoinRole::Agent), JoinRole::Agent, "n1", &[control.cluster]);
+    let options = join_options(dir.path(), &control.token(JoinRole::Agent).await, JoinRole::Agent, "n1", &[control.cluster]);
     let node = join(&options).await.unwrap().record.node.unwrap();
     let runtimes = vec![RuntimeReport { kind: RuntimeKind::Docker, version: String::new(), problem: None }];
     let info = NodeInfo { runtimes, platform: "linux/x86_64".into(), ..NodeInfo::default() };

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use reqwest::Method;
 use ring_server::node::{CallerLimits, Settings, WebhookOptions};
-use ring_state::{ApiToken, Command, EnrolNode, Reply, Role};
+use ring_state::{ApiToken, Command, EnrolNode, NewUser, Reply, Role};
 use ring_types::{MemberId, Name, NodeId, RequestId, Revision, Timestamp, TokenId, UserId};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -60,6 +60,14 @@ impl Route {
     }
 }
 
+/// Only an administrator could enter a process.
+fn container_job(namespace: &str, name: &str) -> Value {
+    let mut manifest = job(namespace, name);
+    manifest["deployments"][name]["runtime"] = json!("docker");
+    manifest["deployments"][name]["image"] = json!("registry.test/job:1");
+    manifest
+}
+
 /// The control node and its objects.
 pub(super) struct World {
     pub(super) control: TestControlNode,
@@ -108,7 +116,14 @@ impl World {
     pub(super) async fn user(&self, name: &str, role: Role) -> UserId {
         let id = UserId(Uuid::new_v4());
         let username = Name::new(name).unwrap();
-        self.commit(Command::CreateUser { id, username, password_hash: "none".to_owned(), role }).await;
+        self.commit(Command::CreateUser(NewUser {
+            id,
+            username,
+            password_hash: "none".to_owned(),
+            role,
+            namespaces: Vec::new(),
+        }))
+        .await;
         id
     }
 
@@ -162,7 +177,7 @@ impl World {
         match kind {
             "deployments" => {
                 // Each job is also the only member of a release with its name.
-                let mut manifest = job(namespace, name);
+                let mut manifest = container_job(namespace, name);
                 manifest["release"] = json!(name);
                 let applied = self.admin.post("/deployments", &manifest).await.expect(200);
                 applied["deployments"][0]["id"].as_str().map(str::to_owned)
@@ -288,7 +303,7 @@ impl World {
 fn body(method: &str, path: &str) -> Option<Value> {
     match (method, path) {
         ("GET" | "DELETE", _) => None,
-        (_, "/deployments") => Some(job(HERE, "standing")),
+        (_, "/deployments") => Some(container_job(HERE, "standing")),
         (_, "/deployments/{id}/scale") => Some(json!({ "replicas": 1 })),
         (_, "/namespaces/{name}/blobs") => Some(json!({ "digests": [] })),
         (_, "/namespaces/{name}/images") => Some(json!({ "name": "web", "digest": "" })),

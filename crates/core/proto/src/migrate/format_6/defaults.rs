@@ -1,9 +1,9 @@
-//! Gives the objects of format 6 the defaults that protect data.
+//! Gives the objects of format 6 the defaults that protect data and hosts.
 
 use std::sync::Arc;
 
-use ring_state::{Action, BackupTarget, Command, Deployment, Row, RowKey, SnapshotPlan, State};
-use ring_types::{Kind, Specification};
+use ring_state::{Action, BackupTarget, Command, Deployment, Namespace, Row, RowKey, SnapshotPlan, State};
+use ring_types::{HostPaths, Kind, SecurityLevel, Specification};
 
 use crate::migrate::steps::Replayed;
 
@@ -19,6 +19,17 @@ pub(super) fn schedule_snapshots(state: &mut State) {
     if let Some(target) = state.default_backup_target().filter(|_| !has_plan).cloned() {
         let snapshot_plan = Some(SnapshotPlan::hourly(target.created_at));
         state.put_migrated(Row::BackupTarget(Arc::new(BackupTarget { snapshot_plan, ..BackupTarget::clone(&target) })));
+    }
+}
+
+/// Format 6 let each caller reach the hosts. The pipelines that have used this keep working.
+pub(super) fn keep_host_access(state: &mut State) {
+    let reaches_hosts = |one: &Arc<Deployment>| {
+        !one.deleting && !state.security_violations(&one.spec, SecurityLevel::Baseline, &HostPaths::default()).is_empty()
+    };
+    let open = state.namespaces().filter(|one| one.security.is_none() && state.deployments_in(&one.name).any(reaches_hosts));
+    for namespace in open.cloned().collect::<Vec<_>>() {
+        state.put_migrated(Row::Namespace(Arc::new(Namespace { keeps_host_access: true, ..Namespace::clone(&namespace) })));
     }
 }
 

@@ -28,6 +28,8 @@ fn keeps_token(mut old: OldCluster, password_hash: Option<&str>) -> bool {
         username: Some(name("root")),
         password_hash: password_hash.map(str::to_owned),
         role: None,
+        namespaces: Vec::new(),
+        all_namespaces: false,
         revoke_tokens: false,
         expected_version: None,
     }));

@@ -166,3 +166,21 @@ fn an_unchanged_apply_with_secrets_in_the_tail_repeats_no_job() {
     old.run(manifest_with_current_value(&old.state));
     assert_eq!(old.migrate().state.deployments().map(|one| (one.id, one.deleting)).collect::<Vec<_>>(), [(DEPLOYMENT, false)]);
 }
+
+#[test]
+fn only_a_namespace_that_reaches_the_hosts_stays_open() {
+    use ring_types::{RuntimeKind, SecurityLevel};
+    for (runtime, level, expected) in [
+        (RuntimeKind::Process, None, true),
+        (RuntimeKind::Docker, None, false),
+        (RuntimeKind::Process, Some(SecurityLevel::Baseline), false),
+    ] {
+        let (mut old, spec) = (OldCluster::new(6), Specification { runtime, ..worker(1) });
+        let namespace = spec.namespace.clone();
+        old.run(manifest(spec, Vec::new()));
+        old.run(Command::SetNamespaceSecurity { name: namespace.clone(), security: level });
+        let migrated = old.migrate().state;
+        let found = migrated.namespace(&namespace).unwrap();
+        assert_eq!((found.security, found.keeps_host_access), (level, expected), "{runtime}");
+    }
+}

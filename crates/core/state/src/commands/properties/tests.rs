@@ -12,8 +12,8 @@ use uuid::Uuid;
 use super::*;
 use crate::{
     ApiToken, AuditContext, AuditObject, AuditedCommand, Bootstrap, CaConfirm, CaPhase, CaStep, Config, CreateVolume,
-    EnrolMember, EnrolNode, Entry, JoinRole, JoinToken, NewCa, NewDataKey, NewIncarnation, NewWebhook, NodeUpdate, Rebalance,
-    Rekey, ReleaseCommand, ReleaseTarget, ReplaceDeployment, Role, State, TokenRotation, UserUpdate,
+    EnrolMember, EnrolNode, Entry, JoinRole, JoinToken, NewCa, NewDataKey, NewIncarnation, NewUser, NewWebhook, NodeUpdate,
+    Rebalance, Rekey, ReleaseCommand, ReleaseTarget, ReplaceDeployment, Role, State, TokenRotation, UserUpdate,
 };
 
 /// Most objects have this id.
@@ -179,11 +179,19 @@ fn access() -> Vec<Case> {
             username: None,
             password_hash: None,
             role: None,
+            namespaces: Vec::new(),
+            all_namespaces: false,
             revoke_tokens,
             expected_version: None,
         })
     };
-    let create_user = Command::CreateUser { id: user, username: name("bob"), password_hash: String::new(), role: Role::Viewer };
+    let create_user = Command::CreateUser(NewUser {
+        id: user,
+        username: name("bob"),
+        password_hash: String::new(),
+        role: Role::Viewer,
+        namespaces: Vec::new(),
+    });
     let create_join_token = Command::CreateJoinToken(JoinToken {
         id: join_token,
         hash: [0; 32],
@@ -288,7 +296,7 @@ fn keys_and_webhooks() -> Vec<Case> {
 
 fn audited(command: Command) -> Command {
     let note = AuditContext::for_system("test", "", "");
-    Command::Audited(Box::new(AuditedCommand { accepted: None, note, command: Box::new(command) }))
+    Command::Audited(Box::new(AuditedCommand { author: None, accepted: None, note, command: Box::new(command) }))
 }
 
 fn run(state: &mut State, command: Command) {
