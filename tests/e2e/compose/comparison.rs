@@ -210,7 +210,8 @@ fn a_rename_loses_no_data(checkout: &Checkout<'_>) {
         let project =
             format!("name: rename\nservices: {{{service}: {{image: '127.0.0.1:5000/redis:7', volumes: ['./d:{mount}']}}}}");
         fs::write(checkout.folder.join("rename.yaml"), project).unwrap();
-        checkout.shell(&format!("ring {command} rename.yaml"))
+        // Without `-n`, a second project with the same service in this folder looks like a renamed one.
+        checkout.shell(&format!("ring {command} rename.yaml -n rename"))
     };
     ring("db", "/named", "apply --wait").ok().unwrap();
     assert!(ring("db", "/data", "diff").stdout.contains("the data in the anonymous volume /data would vanish"));

@@ -151,6 +151,10 @@ fn instances_with_tls_need_a_trusted_certificate(shop: &Shop) {
     let pem = shop.net.lab.dir().join("shared/instance.pem");
     fs::write(&pem, fs::read(shop.authority.issue("app.internal").unwrap()).unwrap()).unwrap();
     worker["environment"]["PEM"] = json!(pem);
+    // This route no longer has the rules of the earlier steps.
+    let (cluster, manifest) = (&shop.net.cluster, ring_testkit::work::manifest([worker.clone()]));
+    let request = cluster.control(0).http("POST", "/deployments").bearer(cluster.token()).json(&manifest);
+    assert_eq!(request.header("Ring-Accept", "access-opened:test/new").send().unwrap().status, 200);
     deploy(&shop.net, &worker);
     wait_status(&shop.request(), 200).unwrap();
     let folder = shop.net.lab.dir().join("other");
