@@ -380,6 +380,10 @@ fn names_of_variant_examples() -> Vec<String> {
 /// The examples that no list of variants or rows has.
 const OTHER_EXAMPLES: &[&str] = &[
     "accepting_apply",
+    "limited_account",
+    "limited_user",
+    "limited_user_update",
+    "raised_namespace",
     "manual_backup",
     "entry",
     "spec_full",
