@@ -57,6 +57,7 @@ test("a member of the group gets the wanted page and the rights of one namespace
   const { entries } = await (await page.context().newCDPSession(page)).send("Page.getNavigationHistory");
   expect(entries.filter(({ url }) => /[?&]code=/.test(url))).toEqual([]);
 
+  await cluster.api("PUT", "/namespaces/shop/security", { level: "privileged" });
   const release = (namespace: string) => {
     const api = { name: "api", namespace, runtime: "process", command: ["true"], replicas: 0 };
     return page.request.post(`${cluster.url()}/deployments`, { headers, data: { release: "store", deployments: { api } } });
