@@ -359,7 +359,7 @@ impl View for StatusView {
         lines.extend(rotation);
         if !status.privileged_namespaces.is_empty() {
             let names = status.privileged_namespaces.join(", ");
-            lines.push(format!("{:<12}  {names}: whoever may deploy there has root access to hosts", "privileged"));
+            lines.push(format!("{:<12}  {names}: deploying there gives root access to hosts", "privileged"));
         }
         lines.extend(describe_lagging(status).map(|text| format!("{:<12}  {text}", "data format")));
         lines.extend(voter_warning(&status.members).map(|advice| format!("{:<12}  {advice}", "votes")));
