@@ -7,6 +7,7 @@ mod differences;
 mod identity;
 mod life;
 mod projects;
+mod separation;
 mod stages;
 
 const HOSTS: [&str; 3] = ["h1", "h2", "h3"];

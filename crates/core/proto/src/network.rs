@@ -15,8 +15,8 @@ message! {
     NetworkUpdate => NetworkUpdate { complete, local, entries, removed }
     LocalNetwork => LocalNetwork { plan, block }
     Peer => NetworkPeer { node, name, block, tunnel, ingress }
-    Subnet => NetworkSubnet { prefix, namespace, runtime }
-    Service => NetworkService { namespace, name, virtual_ip, allow_from, aliases, stable, round_robin }
+    Subnet => NetworkSubnet { prefix, namespace, runtime ; networks }
+    Service => NetworkService { namespace, name, virtual_ip, allow_from, aliases, stable, round_robin ; networks }
     Endpoint => NetworkEndpoint { address, namespace, service, instance, slot, ready, wanted, member, routed_ports, host_suffix }
     TunnelStatus => TunnelStatus { device, port, problem, peers }
     PeerStatus => PeerStatus {

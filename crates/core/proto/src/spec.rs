@@ -2,10 +2,10 @@
 
 use ring_types::{
     Autoscale, CanaryPolicy, CheckAction, CheckSpec, Concurrency, Constraint, ContainerOptions, DependencySpec, Device, EnvValue,
-    ImageConfig, Kind, LogPolicy, MountSpec, NetworkMode, OnNodeLoss, OneOff, Overlap, Parallel, Permission, Placement, Port,
-    Prerequisite, Probe, ProcessOptions, Protocol, PullPolicy, ResourceAmounts, Resources, RestartOn, RestartPolicy, RuntimeKind,
-    Schedule, SecurityLevel, Specification, Spread, Ulimit, UpdateOrder, UpdateParallelism, UpdatePolicy, Upload, UploadChanges,
-    UserConfig, VolumeDriver, VolumeKind,
+    ImageConfig, Kind, LogPolicy, MountSpec, NetworkMode, Networks, OnNodeLoss, OneOff, Overlap, Parallel, Permission, Placement,
+    Port, Prerequisite, Probe, ProcessOptions, Protocol, PullPolicy, ResourceAmounts, Resources, RestartOn, RestartPolicy,
+    RuntimeKind, Schedule, SecurityLevel, Specification, Spread, Ulimit, UpdateOrder, UpdateParallelism, UpdatePolicy, Upload,
+    UploadChanges, UserConfig, VolumeDriver, VolumeKind,
 };
 
 use crate::WireError;
@@ -18,8 +18,9 @@ message! {
         config, network, autoscale, placement, restart, timeout, retries, depends_on, on_node_loss, stop_grace,
         stop_on_disconnect, schedule, parallel, concurrency, container, allow_from, routes, reschedule_with_data, update,
         aliases, stable_name, every_node, node_group, keep_anonymous, round_robin, one_off
-        ; logs ; process ; restart_on
+        ; logs ; process ; restart_on ; networks
     }
+    Networks => Networks { open, internal }
     ProcessOptions => ProcessOptions {
         entrypoint, working_dir, stop_signal, init, hostname, user, group_add, tty, stdin_open, host_pid, pids_limit, security_opt,
     }
@@ -111,7 +112,7 @@ oneof! {
 enumeration! {
     Kind => Kind { Worker, Job }
     RuntimeKind => RuntimeKind { Docker, Podman, CloudHypervisor, Process }
-    NetworkMode => NetworkMode { Bridge, Host }
+    NetworkMode => NetworkMode { Bridge, Host, None }
     OnNodeLoss => OnNodeLoss { Reschedule, Wait, Fail }
     Overlap => Overlap { Skip, Allow, Replace, Queue }
     UpdateOrder => UpdateOrder { StartFirst, StopFirst }

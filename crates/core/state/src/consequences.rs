@@ -62,6 +62,7 @@ fn of_specifications(step: &Succession<'_>, versions: &[&Deployment]) -> Vec<Con
         step.lasting(|old| access::of_routes(step, old, versions)),
         step.lasting(|old| access::of_ports(step, old)),
         step.lasting(|old| access::of_password(step, old)),
+        step.lasting(|old| access::of_isolation(step, old)),
         step.lasting(|old| protection::of_settings(step, old)),
     ]
     .concat()

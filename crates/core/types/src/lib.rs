@@ -39,6 +39,7 @@ pub use specification::job::{Concurrency, IndexStatus, Overlap, Parallel, Schedu
 pub use specification::lifecycle::{DependencySpec, Prerequisite, RestartOn};
 pub use specification::log_policy::LogPolicy;
 pub use specification::mount::{MountSpec, Permission, VolumeDriver, VolumeKind, is_export};
+pub use specification::networks::{Network, Networks};
 pub use specification::one_off::{OneOff, OneOffOptions};
 pub use specification::parts::{
     Autoscale, CheckAction, CheckKind, Constraint, Dependency, DependencyCondition, EnvValue, HealthCheck, ImageConfig,

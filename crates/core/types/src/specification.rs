@@ -10,6 +10,7 @@ pub(crate) mod job;
 pub(crate) mod lifecycle;
 pub(crate) mod log_policy;
 pub(crate) mod mount;
+pub(crate) mod networks;
 pub(crate) mod one_off;
 pub(crate) mod parts;
 pub(crate) mod passwords;

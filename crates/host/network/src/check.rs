@@ -118,7 +118,7 @@ impl Checker {
         let (Some(view), Some(local), Some(probes), Some(stand_in), Some(port)) = (view, local, probes, stand_in, port) else {
             return Err("the cluster network is not configured on the host; see: ring network status".to_owned());
         };
-        let mut sources = namespace::of_containers(&self.netlink, local.block)
+        let mut sources = namespace::of_containers(&self.netlink, &view)
             .await
             .map_err(|error| format!("cannot find the containers of the host: {error}"))?;
         let (containers, has_stand_in) = (sources.len(), stand_in.is_ok());
@@ -161,7 +161,10 @@ impl Scene {
 
     /// A host without a working name server is no fault of the cluster network.
     async fn check_external_dns(&self) -> PathResult {
-        match traffic::ask_root(&self.sources[0], self.name_server()).await {
+        let Some(source) = self.sources.iter().find(|source| !source.is_internal) else {
+            return PathResult::untested(PathResult::EXTERNAL_DNS, "all containers of the node have only internal networks");
+        };
+        match traffic::ask_root(source, self.name_server()).await {
             Ok(true) => PathResult::passed(PathResult::EXTERNAL_DNS, "a name server of the host answers"),
             Ok(false) => {
                 PathResult::untested(PathResult::EXTERNAL_DNS, "the name servers of the host are silent, or refuse public names")

@@ -3,14 +3,15 @@
 use std::collections::HashMap;
 
 use bollard::models::{
-    ContainerCreateBody, EndpointSettings, HostConfig, HostConfigLogConfig, Mount, NetworkingConfig, PortBinding,
-    ResourcesUlimits, RestartPolicy, RestartPolicyNameEnum,
+    ContainerCreateBody, HostConfig, HostConfigLogConfig, Mount, NetworkingConfig, PortBinding, ResourcesUlimits, RestartPolicy,
+    RestartPolicyNameEnum,
 };
 use ring_runtime::Workload;
 use ring_runtime::priority::Priority;
 use ring_types::{ContainerOptions, NetworkMode, NodeId, Obstacle, Port, RuntimeKind, Specification, StartFailure, UserConfig};
 
 use crate::labels;
+use crate::network::local;
 
 /// Only the command line of Docker knows this security option. It sends empty lists of protected paths instead.
 const SYSTEM_PATHS: &str = "systempaths";
@@ -60,10 +61,11 @@ fn host_config(spec: &Specification, mounts: Vec<Mount>) -> HostConfig {
         security_opt: non_empty(process.security_opt.iter().filter_map(|option| security_option(option, spec.runtime))),
         masked_paths: shows_system_paths.then(Vec::new),
         readonly_paths: shows_system_paths.then(Vec::new),
-        network_mode: Some(match spec.network {
-            NetworkMode::Bridge => labels::network_name(&spec.namespace),
-            NetworkMode::Host => "host".to_owned(),
-        }),
+        network_mode: match spec.network {
+            NetworkMode::Bridge => local::names(spec).into_iter().next(),
+            NetworkMode::Host => Some("host".to_owned()),
+            NetworkMode::None => Some("none".to_owned()),
+        },
         port_bindings: Some(bindings(&spec.ports, spec.runtime)),
         mounts: Some(mounts),
         nano_cpus: limits.cpu.and_then(|cpu| i64::try_from(cpu.0.saturating_mul(1_000_000)).ok()),
@@ -125,11 +127,10 @@ pub(crate) fn non_empty<T, C: FromIterator<T>>(items: impl IntoIterator<Item = T
     Some(items.collect())
 }
 
-/// Makes the container reachable under the deployment's name and aliases in the network of the namespace.
+/// The first local network. [`local::connect`] adds the others.
 fn networking(spec: &Specification) -> Option<NetworkingConfig> {
-    let alias = EndpointSettings { aliases: Some(labels::aliases(spec)), ..EndpointSettings::default() };
-    let endpoints = HashMap::from([(labels::network_name(&spec.namespace), alias)]);
-    (spec.network == NetworkMode::Bridge).then_some(NetworkingConfig { endpoints_config: Some(endpoints) })
+    let first = local::names(spec).into_iter().next()?;
+    Some(NetworkingConfig { endpoints_config: Some(HashMap::from([(first, local::endpoint(spec))])) })
 }
 
 /// None when the image supplies the user or a part of it: see [`crate::fit`].

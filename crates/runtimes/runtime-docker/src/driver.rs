@@ -127,18 +127,21 @@ impl Runtime for DockerRuntime {
     }
 
     async fn prepare(&self, workload: &Workload) -> Result<Prepared, RuntimeError> {
-        let Some(network) = network::name_for(workload) else {
-            return prepare(&self.containers, workload).await;
+        let names = network::names_for(workload);
+        let mut needed = Vec::new();
+        for name in &names {
+            needed.push(self.containers.networks.acquire(name.clone()).await);
+        }
+        let prepared = async {
+            let prepared = prepare(&self.containers, workload).await?;
+            network::local::connect(&self.containers, workload).await.map(|()| prepared)
         };
-        let needed = self.containers.networks.acquire(network.clone()).await;
-        let prepared = prepare(&self.containers, workload).await;
+        let prepared: Result<_, RuntimeError> = prepared.await;
         drop(needed);
         if matches!(&prepared, Err(error) if !error.retryable()) {
-            network::remove_unused(&self.containers, &[network]).await;
+            network::remove_unused(&self.containers, &names).await;
         }
-        let prepared = prepared?;
-        network::transition::connect(&self.containers, workload).await?;
-        Ok(prepared)
+        prepared
     }
 
     async fn start(&self, instance: InstanceId) -> Result<(), RuntimeError> {

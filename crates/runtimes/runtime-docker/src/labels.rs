@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use ring_runtime::Workload;
-use ring_types::{DeploymentId, InstanceId, Name, NodeId, Specification};
+use ring_types::{DeploymentId, InstanceId, NodeId, Specification};
 
 pub(crate) const DEPLOYMENT: &str = "ring_deployment";
 pub(crate) const INSTANCE: &str = "ring_instance";
@@ -49,10 +49,6 @@ pub(crate) fn container_name(workload: &Workload) -> String {
 /// Whether a result of [`container_name`] belongs to any version of this deployment.
 pub(crate) fn is_container_of(name: &str, spec: &Specification) -> bool {
     name.rsplit_once('_').is_some_and(|(deployment, _)| deployment == format!("{}_{}", spec.namespace, spec.name))
-}
-
-pub(crate) fn network_name(namespace: &Name) -> String {
-    format!("ring_{namespace}")
 }
 
 /// The names of a container in the network of its namespace.

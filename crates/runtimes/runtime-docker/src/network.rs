@@ -1,10 +1,12 @@
-//! The network of a namespace or of a [subnet](cluster). It is created for its first container, and removed with the last one.
+//! The [local networks](local) of a namespace, and the network of a [subnet](cluster). Each is created for its first container, and
+//! removed with the last one.
 //!
 //! Networks must be removed because engines have addresses for only a few dozen of them. [`Networks::acquire`] protects a network
 //! while a container is created for it. Another agent of the same engine can still remove the network before the container
 //! starts. It is then created again.
 
 pub(crate) mod cluster;
+pub(crate) mod local;
 pub(crate) mod transition;
 
 use std::collections::HashMap;
@@ -15,11 +17,10 @@ use bollard::errors::Error;
 use bollard::models::{ContainerInspectResponse, Network, NetworkCreateRequest};
 use bollard::query_parameters::ListNetworksOptions;
 use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
-use ring_types::{InstanceId, NetworkMode, StartFailure};
+use ring_types::{InstanceId, StartFailure};
 
 use crate::client::{Client, error_message, status};
 use crate::containers::Containers;
-use crate::labels;
 use crate::shared_reads::SharedReads;
 
 /// Label of the networks that ring creates.
@@ -108,13 +109,11 @@ impl Drop for RemovalGuard<'_> {
     }
 }
 
-/// The main network of a workload. None for the network of the host.
-pub(crate) fn name_for(workload: &Workload) -> Option<String> {
-    let namespace = &workload.spec.namespace;
-    match (workload.spec.network, &workload.network) {
-        (NetworkMode::Host, _) => None,
-        (NetworkMode::Bridge, Some(attachment)) => Some(cluster::name(namespace, attachment.address)),
-        (NetworkMode::Bridge, None) => Some(labels::network_name(namespace)),
+/// The networks that must exist for a workload.
+pub(crate) fn names_for(workload: &Workload) -> Vec<String> {
+    match &workload.network {
+        Some(attachment) => vec![cluster::name(&workload.spec.namespace, attachment.address)],
+        None => local::names(&workload.spec),
     }
 }
 
@@ -124,7 +123,7 @@ pub(crate) fn container_networks(container: &ContainerInspectResponse) -> Vec<St
     networks
         .into_iter()
         .flat_map(|networks| networks.keys())
-        .filter(|name| name.starts_with("ring_") || cluster::subnet(name).is_some())
+        .filter(|name| local::is_local(name) || cluster::subnet(name).is_some())
         .cloned()
         .collect()
 }
@@ -234,6 +233,7 @@ fn bridge(name: &str) -> NetworkCreateRequest {
     NetworkCreateRequest {
         name: name.to_owned(),
         driver: Some("bridge".to_owned()),
+        internal: local::is_internal(name).then_some(true),
         labels: Some(HashMap::from([(LABEL.to_owned(), "true".to_owned())])),
         ..NetworkCreateRequest::default()
     }

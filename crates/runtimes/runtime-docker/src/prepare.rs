@@ -40,8 +40,8 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
     let client = &containers.client;
     // These requests change nothing, so they run concurrently.
     let (image, images) = (workload.image(), Images { client, pulls: &containers.pulls, engine: config.engine });
-    let (existing, local_image, network_exists) =
-        join!(containers.inspect(workload.instance), images.local_image(&image), has_network(containers, workload));
+    let (existing, local_image, networks_exist) =
+        join!(containers.inspect(workload.instance), images.local_image(&image), has_networks(containers, workload));
     if let Some(existing) = existing? {
         return Ok(earlier_result(existing));
     }
@@ -51,10 +51,10 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
     devices::check_engine(containers, workload).await?;
     let image = provide_image(containers, workload, local_image?).await?;
     // An unused network may be removed during a long pull, so it is checked again.
-    if (!network_exists? || image.may_be_fetched)
-        && let Some(name) = network::name_for(workload)
-    {
-        network::provide(containers, &name, workload.network.as_ref().map(|attachment| attachment.mtu)).await?;
+    if !networks_exist? || image.may_be_fetched {
+        for name in network::names_for(workload) {
+            network::provide(containers, &name, workload.network.as_ref().map(|attachment| attachment.mtu)).await?;
+        }
     }
     other_nodes::check_writers(containers, workload, &mounts).await?;
     mounts::ensure_volumes(client, config, workload).await?;
@@ -129,12 +129,14 @@ fn earlier_result(container: ContainerInspectResponse) -> Prepared {
     Prepared { image_digest: digest.or_else(|| labels.remove(HOST_DIGEST)).or(container.image), from_registry }
 }
 
-/// Whether the network of the workload exists.
-async fn has_network(containers: &Containers, workload: &Workload) -> Result<bool, RuntimeError> {
-    match network::name_for(workload) {
-        Some(name) => network::is_unique(containers, &name).await,
-        None => Ok(true),
+/// Whether all networks of the workload exist.
+async fn has_networks(containers: &Containers, workload: &Workload) -> Result<bool, RuntimeError> {
+    for name in network::names_for(workload) {
+        if !network::is_unique(containers, &name).await? {
+            return Ok(false);
+        }
     }
+    Ok(true)
 }
 
 /// Paths of the mounted files. A remote engine cannot see files of this host.

@@ -4,7 +4,7 @@ use bollard::models::{ContainerInspectResponse, ContainerState, ContainerStateSt
 use ring_runtime::Observed;
 use ring_types::{ExitOutcome, Timestamp, UnknownExit};
 
-use crate::network::cluster;
+use crate::network::{cluster, local};
 use crate::outages::Outages;
 
 /// Signals that end a process by default.
@@ -100,7 +100,9 @@ fn is_unclean_exit(started: Timestamp, finished: Option<Timestamp>, boot: Option
 fn address(container: &ContainerInspectResponse) -> Option<String> {
     let networks = container.network_settings.as_ref()?.networks.as_ref()?;
     let of = |settings: &EndpointSettings| settings.ip_address.clone().filter(|address| !address.is_empty());
-    let ring = networks.iter().find(|(name, _)| name.starts_with("ring_")).and_then(|(_, settings)| of(settings));
+    // Each call must select the same of several networks.
+    let local = networks.iter().filter(|(name, _)| local::is_local(name));
+    let ring = local.min_by_key(|(name, _)| (local::is_internal(name), *name)).and_then(|(_, settings)| of(settings));
     let in_cluster = networks.iter().find(|(name, _)| cluster::subnet(name).is_some()).and_then(|(_, settings)| of(settings));
     in_cluster.or(ring).or_else(|| networks.values().find_map(of))
 }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use ring_state::{ApplyDeployment, AuditContext, AuditedCommand, Command, consequences};
 use ring_types::ingress::RouteDefinition;
 use ring_types::{
-    DeploymentId, EnvValue, MountSpec, NetworkMode, Permission, Port, Protocol, Specification, Upload, UploadChanges, VolumeKind,
+    DeploymentId, EnvValue, MountSpec, NetworkMode, Networks, Permission, Port, Protocol, Specification, Upload, UploadChanges,
+    VolumeKind,
 };
 
 use crate::data_world::{mount, with_folder};
@@ -53,6 +54,10 @@ fn with_password(value: &str) -> Specification {
 
 fn with_variable(name: &str, value: &str) -> Specification {
     Specification { environment: [(name.to_owned(), EnvValue::Plain(value.to_owned()))].into(), ..gated("db", 2, "v1") }
+}
+
+fn in_internal_network() -> Specification {
+    Specification { networks: Networks { open: Vec::new(), internal: vec!["back".to_owned()] }, ..gated("db", 2, "v1") }
 }
 
 fn with_command(line: &str) -> Specification {
@@ -124,6 +129,8 @@ fn each_mistake_has_its_consequence() {
         ),
         (with_command("redis-server --requirepass one"), with_command("redis-server"), "access-opened:ns/db"),
         (with_variable("ADMIN_PASSWORD", "one"), gated("db", 2, "v1"), "access-opened:ns/db"),
+        (Specification { network: NetworkMode::None, ..gated("db", 2, "v1") }, gated("db", 2, "v1"), "access-opened:ns/db"),
+        (in_internal_network(), gated("db", 2, "v1"), "access-opened:ns/db"),
         (with_password("one"), with_password(""), "value-emptied:ns/db"),
     ];
     for (old, new, expected) in mistakes {

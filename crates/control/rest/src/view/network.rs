@@ -41,7 +41,7 @@ pub(crate) fn network_node(state: &State, node: &Node) -> model::NetworkNode {
 pub(crate) fn network_namespace(state: &State, namespace: &Namespace) -> model::NetworkNamespace {
     // All versions of a deployment share one entry.
     let mut missing: BTreeMap<&Name, (&Specification, u32, BTreeSet<String>)> = BTreeMap::new();
-    for deployment in state.deployments_in(&namespace.name).filter(|d| d.spec.network != NetworkMode::Host) {
+    for deployment in state.deployments_in(&namespace.name).filter(|d| d.spec.network == NetworkMode::Bridge) {
         for instance in state.live_instances_of(deployment.id).filter(|i| i.network_address.is_none()) {
             let spec: &Specification = &deployment.spec;
             let (_, count, nodes) = missing.entry(&spec.name).or_insert_with(|| (spec, 0, BTreeSet::new()));

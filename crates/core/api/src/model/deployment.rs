@@ -31,7 +31,7 @@ words!(RolloutPhase { Progressing = "progressing", Completed = "completed", Fail
 /// Network settings of the instances.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Network {
-    /// `bridge` or `host`.
+    /// `bridge`, `host` or `none`.
     pub mode: NetworkMode,
 }
 

@@ -71,14 +71,14 @@ fn warnings_are_merged_and_start_with_data() {
 }
 
 #[test]
-fn only_a_lost_separation_is_reported() {
-    for (a, b, lost) in
-        [("front", "front, back", None), ("front", "default", Some("a can reach b")), ("back", "back", Some("internet"))]
+fn the_ports_of_a_service_without_a_way_out_are_reported() {
+    for (setting, is_reported) in [("networks: [back]", true), ("network_mode: none", true), ("networks: [back, default]", false)]
     {
-        let services = format!("services: {{a: {{image: x, networks: [{a}]}}, b: {{image: x, networks: [{b}]}}}}");
-        let warnings = file(&format!("{services}\nnetworks: {{front: , back: {{internal: true}}}}")).warnings();
-        assert_eq!(warnings.len(), lost.iter().len(), "{warnings:?}");
-        assert!(lost.is_none_or(|lost| warnings[0].contains(lost)), "{warnings:?}");
+        let project =
+            format!("services: {{a: {{image: x, ports: ['80:80'], {setting}}}}}\nnetworks: {{back: {{internal: true}}}}");
+        let warnings = file(&project).warnings();
+        assert_eq!(warnings.len(), usize::from(is_reported), "{warnings:?}");
+        assert!(warnings.iter().all(|warning| warning.contains("publishes no port")), "{warnings:?}");
     }
 }
 

@@ -17,6 +17,7 @@ fn keys_become_their_native_fields() {
         ("", "/network", json!({"resolve": "stable", "aliases": ["shop-a-1"]})),
         (names, "/network/aliases", json!(["c", "h", "x.test"])),
         ("network_mode: host, ports: ['80:80']", "/network", json!({"mode": "host"})),
+        ("network_mode: none", "/network", json!({"mode": "none"})),
         ("restart: 'on-failure:3'", "/restart", json!({"on": "failure", "max": 3})),
         ("restart: 'no', deploy: {restart_policy: {delay: 2s}}", "/restart", json!({"on": "always", "backoff": "2s"})),
         ("deploy: {mode: global}", "/replicas", json!("all")),
@@ -88,5 +89,23 @@ fn services_that_rely_on_one_host_form_a_group() {
         let applied = file(&format!("services: {{a: {{image: x, {a}}}, b: {{image: x, {b}}}, c: {{image: x}}}}"));
         let found: String = ["a", "b", "c"].into_iter().filter(|name| applied.spec(name).node_group.is_some()).collect();
         assert_eq!(found, members, "{a}");
+    }
+}
+
+#[test]
+fn only_networks_that_separate_services_are_named() {
+    for (a, b, open, internal) in [
+        ("networks: [front]", "networks: [front]", "", ""),
+        ("networks: [front, back]", "networks: [front]", "", ""),
+        ("networks: [front]", "network_mode: host", "", ""),
+        ("networks: [front]", "init: true", "front", ""),
+        ("networks: [front]", "profiles: [tools]", "front", ""),
+        ("networks: [front, default, back]", "networks: [back]", "default front", "back"),
+        ("networks: [back]", "networks: [back]", "", "back"),
+    ] {
+        let services = format!("services: {{a: {{image: x, {a}}}, b: {{image: x, {b}}}}}");
+        let applied = file(&format!("{services}\nnetworks: {{front: , back: {{internal: true}}}}"));
+        let networks = &applied.spec("a").networks;
+        assert_eq!([networks.open.join(" "), networks.internal.join(" ")], [open, internal], "{a} and {b}");
     }
 }

@@ -1,9 +1,9 @@
-//! Examples of the fields that limit the access of users and tokens.
+//! Examples of the fields that limit the access of users, tokens and instances.
 
 use ring_state::{Account, Command, Namespace, NewUser, Role, UserUpdate};
-use ring_types::{Revision, Timestamp};
+use ring_types::{Networks, Revision, Specification, Timestamp};
 
-use crate::{USER, check_wire, name, network};
+use crate::{USER, check_wire, name, network, spec};
 
 #[test]
 fn the_limits_of_users_and_namespaces_keep_their_bytes() {
@@ -16,4 +16,10 @@ fn the_limits_of_users_and_namespaces_keep_their_bytes() {
     let (created_at, updated_at, version) = (Timestamp(1), Timestamp(2), Revision(3));
     check_wire("limited_account", &Account { id, username, password_hash, role, namespaces, created_at, updated_at, version });
     check_wire("raised_namespace", &Namespace { keeps_host_access: true, ..network::namespace("shop") });
+}
+
+#[test]
+fn the_networks_of_a_deployment_keep_their_bytes() {
+    let networks = Networks { open: vec!["front".to_owned()], internal: vec!["back".to_owned()] };
+    check_wire("separated_spec", &Specification { networks, ..spec::plain() });
 }

@@ -384,6 +384,7 @@ const OTHER_EXAMPLES: &[&str] = &[
     "limited_user",
     "limited_user_update",
     "raised_namespace",
+    "separated_spec",
     "manual_backup",
     "entry",
     "spec_full",

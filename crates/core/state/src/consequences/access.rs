@@ -148,3 +148,12 @@ pub(super) fn of_password(step: &Succession<'_>, old: &Specification) -> Vec<Con
     };
     removed.map(describe).into_iter().collect()
 }
+
+/// An instance without a way out of its namespace gets one.
+pub(super) fn of_isolation(step: &Succession<'_>, old: &Specification) -> Vec<Consequence> {
+    if !old.is_offline() || step.new.spec.is_offline() {
+        return Vec::new();
+    }
+    let setting = if old.network == NetworkMode::None { "the network mode none" } else { "only internal networks" };
+    vec![step.consequence(AccessOpened, format!("it has {setting}, and would reach the internet"), format!("keep {setting}"))]
+}

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
-use ring_types::network::{Ipv4Net, NetworkKey, instance_addresses, subnets_of};
+use ring_types::network::{Ipv4Net, NetworkKey, Subnet, instance_addresses, subnets_of};
 use ring_types::{Kind, NetworkMode, Specification};
 
 use crate::{Node, State};
@@ -21,7 +21,9 @@ impl State {
 
     /// Whether the instances of a specification get addresses on nodes with the cluster network.
     pub fn is_in_network(&self, spec: &Specification) -> bool {
-        self.network_enabled() && spec.network != NetworkMode::Host && self.namespace(&spec.namespace).is_some_and(|n| n.network)
+        self.network_enabled()
+            && spec.network == NetworkMode::Bridge
+            && self.namespace(&spec.namespace).is_some_and(|n| n.network)
     }
 
     /// The address for a new instance. None if the instance has to run without the cluster network.
@@ -31,9 +33,14 @@ impl State {
             return None;
         }
         let is_free = |key| !self.network.entries.contains_key(&key);
-        let own = self.network.subnets_in(block).filter(|s| s.namespace == spec.namespace && s.runtime == spec.runtime);
+        // Packets between the instances of a subnet can bypass the filter, so all of them have the same rights.
+        let fits =
+            |one: &&Subnet| one.namespace == spec.namespace && one.runtime == spec.runtime && one.networks == spec.networks;
+        let own = self.network.subnets_in(block).filter(fits);
+        let networks = spec.networks.open.iter().chain(&spec.networks.internal).map(String::as_str);
         // A namespace usually gets its earlier subnet again. So a host with an outdated view rarely confuses two namespaces.
-        let unused = starting_at(subnets_of(block), hash([spec.namespace.as_str(), spec.runtime.as_str()]));
+        let unused =
+            starting_at(subnets_of(block), hash([spec.namespace.as_str(), spec.runtime.as_str()].into_iter().chain(networks)));
         let mut subnets = own.map(|subnet| subnet.prefix).chain(unused.filter(|prefix| is_free(NetworkKey::Subnet(*prefix))));
         // The start moves, because clients may still use an address that has just become free.
         subnets.find_map(|subnet| {
@@ -63,7 +70,7 @@ fn starting_at<T>(items: impl Iterator<Item = T>, start: u64) -> impl Iterator<I
 }
 
 /// FNV-1a. The hash of the standard library can change between releases.
-fn hash(parts: [&str; 2]) -> u64 {
+fn hash<'a>(parts: impl IntoIterator<Item = &'a str>) -> u64 {
     let bytes = parts.into_iter().flat_map(|part| part.bytes().chain([0]));
     bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
 }

@@ -71,9 +71,10 @@ impl State {
         aliases.extend(host_name.filter(|host_name| !aliases.contains(host_name)));
         let stable = current.is_some_and(|current| current.spec.stable_name);
         let round_robin = current.is_some_and(|current| current.spec.round_robin);
+        let networks = current.map(|current| current.spec.networks.clone()).unwrap_or_default();
         let (index, key) = (&mut self.network, NetworkKey::Service(namespace.clone(), name.clone()));
         let exists = virtual_ip.is_some() || !allow_from.is_empty() || !aliases.is_empty();
-        let new = exists.then_some(Service { namespace, name, virtual_ip, allow_from, aliases, stable, round_robin });
+        let new = exists.then_some(Service { namespace, name, virtual_ip, allow_from, aliases, stable, round_robin, networks });
         if let Some(NetworkEntry::Service(old)) = index.entries.get(&key).map(|old| &**old) {
             if new.as_ref() == Some(old) {
                 return;
@@ -98,7 +99,12 @@ impl State {
         let rows = index.subnet_rows.get(&prefix).copied().unwrap_or_default();
         if old.is_none() {
             index.subnet_rows.insert(prefix, rows + 1);
-            let subnet = spec.as_ref().map(|spec| Subnet { prefix, namespace: spec.namespace.clone(), runtime: spec.runtime });
+            let subnet = spec.as_ref().map(|spec| Subnet {
+                prefix,
+                namespace: spec.namespace.clone(),
+                runtime: spec.runtime,
+                networks: spec.networks.clone(),
+            });
             index.set(NetworkKey::Subnet(prefix), subnet.map(NetworkEntry::Subnet));
         } else if new.is_none() && rows > 1 {
             index.subnet_rows.insert(prefix, rows - 1);

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::RuntimeKind;
 
-/// The prefix length of a subnet. A subnet belongs to one namespace and one runtime on one node.
+/// The prefix length of a subnet. Its instances have the same node, namespace, runtime and networks.
 pub const SUBNET_PREFIX: u8 = 27;
 /// The last sixteenth of the range contains the virtual IPs.
 const SERVICE_BITS: u8 = 4;

@@ -7,7 +7,7 @@ use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
 
 use super::{ALL_NAMESPACES, AddressPlan, NodeTunnel};
-use crate::{InstanceId, Name, NodeId, RuntimeKind};
+use crate::{InstanceId, Name, Networks, NodeId, RuntimeKind};
 
 /// A node with a tunnel and a block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +33,16 @@ pub struct Subnet {
     pub namespace: Name,
     /// The runtime of all its instances.
     pub runtime: RuntimeKind,
+    /// The networks of all its instances.
+    #[serde(default)]
+    pub networks: Networks,
+}
+
+impl Subnet {
+    /// Whether its instances reach those of a namespace that have these networks, without `allow_from`.
+    pub fn reaches(&self, namespace: &Name, networks: &Networks) -> bool {
+        self.namespace == *namespace && self.networks.meet(networks)
+    }
 }
 
 /// All versions of a worker, or of a job with `network.allow_from` or aliases. Other jobs have only endpoints.
@@ -54,17 +64,30 @@ pub struct Service {
     /// Stable names answer with the wanted endpoints instead.
     #[serde(default)]
     pub round_robin: bool,
+    /// Clients of the same namespace see the names only if they are in one of these networks.
+    #[serde(default)]
+    pub networks: Networks,
 }
 
 impl Service {
     /// A service without a virtual IP and without options.
     pub fn new(namespace: Name, name: Name) -> Self {
-        Self { namespace, name, virtual_ip: None, allow_from: Vec::new(), aliases: Vec::new(), stable: false, round_robin: false }
+        Self {
+            namespace,
+            name,
+            virtual_ip: None,
+            allow_from: Vec::new(),
+            aliases: Vec::new(),
+            stable: false,
+            round_robin: false,
+            networks: Networks::default(),
+        }
     }
 
-    /// Whether instances of `client` may connect.
-    pub fn allows(&self, client: &Name) -> bool {
-        self.namespace == *client || self.allow_from.iter().any(|allowed| allowed == ALL_NAMESPACES || allowed == client.as_str())
+    /// Whether `allow_from` lets the instances of a subnet connect.
+    pub fn admits(&self, client: &Subnet) -> bool {
+        let is_listed = self.allow_from.iter().any(|allowed| allowed == ALL_NAMESPACES || allowed == client.namespace.as_str());
+        is_listed && client.namespace != self.namespace && !client.networks.are_internal()
     }
 }
 

@@ -60,6 +60,7 @@ impl Specification {
             routes: self.routes.clone(),
             ports: self.ports.clone(),
             network: self.network,
+            networks: self.networks.clone(),
             ..Self::new(self.namespace.clone(), self.name.clone(), self.kind, self.runtime, &self.image)
         }
     }

@@ -10,8 +10,8 @@ use crate::ingress::RouteDefinition;
 use crate::outcome::status::words;
 use crate::{
     Autoscale, CheckSpec, Concurrency, ContainerOptions, DependencySpec, EnvValue, ImageConfig, LogPolicy, MountSpec, Name,
-    OneOff, Parallel, Placement, Port, Probe, ProcessOptions, Resources, RestartOn, RestartPolicy, Schedule, Span, UpdatePolicy,
-    VolumeKind,
+    Networks, OneOff, Parallel, Placement, Port, Probe, ProcessOptions, Resources, RestartOn, RestartPolicy, Schedule, Span,
+    UpdatePolicy, VolumeKind,
 };
 
 /// Worker or job.
@@ -53,9 +53,11 @@ pub enum NetworkMode {
     Bridge,
     /// The network of the host.
     Host,
+    /// Only a loopback interface.
+    None,
 }
 
-words!(NetworkMode { Bridge = "bridge", Host = "host" });
+words!(NetworkMode { Bridge = "bridge", Host = "host", None = "none" });
 
 /// The reaction when a node does not return within its grace period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -171,6 +173,8 @@ pub struct Specification {
     pub round_robin: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub one_off: Option<Box<OneOff>>,
+    #[serde(default, skip_serializing_if = "Networks::is_default")]
+    pub networks: Networks,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -226,6 +230,7 @@ impl Specification {
             keep_anonymous: kind == Kind::Worker,
             round_robin: false,
             one_off: None,
+            networks: Networks::default(),
         }
     }
 

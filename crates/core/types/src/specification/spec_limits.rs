@@ -19,3 +19,5 @@ pub const MAX_CONTAINER_ENTRIES: usize = 100;
 pub const MAX_ALLOW_FROM: usize = 100;
 /// Entries of `network.aliases`.
 pub const MAX_ALIASES: usize = 100;
+/// Entries of `network.join`, and of `network.join_internal`.
+pub const MAX_NETWORKS: usize = 100;

@@ -8,6 +8,7 @@ mod placement;
 mod process;
 mod route_rules;
 mod routes;
+mod separation;
 mod update;
 mod volumes;
 
@@ -32,6 +33,7 @@ pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     placement::rules(spec, found);
     process::rules(spec, found);
     routes::rules(spec, found);
+    separation::rules(spec, found);
     update::rules(spec, found);
     volumes::rules(spec, found);
 }

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::{fmt, io, thread};
 
-use ring_types::network::{Ipv4Net, subnet_of};
+use ring_types::network::{NetworkView, subnet_of};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use crate::netlink::Netlink;
@@ -18,6 +18,8 @@ use crate::netlink::Netlink;
 pub(crate) struct Namespace {
     pub(super) file: Arc<File>,
     label: String,
+    /// The container has only internal networks, so it must not reach servers outside.
+    pub(super) is_internal: bool,
 }
 
 impl fmt::Display for Namespace {
@@ -34,7 +36,7 @@ impl Namespace {
             rustix::thread::unshare(rustix::thread::UnshareFlags::NEWNET)?;
             File::open("/proc/thread-self/ns/net")
         })?;
-        Ok(Self { file: Arc::new(file), label: label.to_owned() })
+        Ok(Self { file: Arc::new(file), label: label.to_owned(), is_internal: false })
     }
 
     /// Runs a function that opens a socket. The socket stays in this namespace.
@@ -55,11 +57,11 @@ fn on_own_thread<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Re
     })
 }
 
-/// The namespace of the oldest container on each bridge of a block. The network of a new container may be incomplete.
-pub(super) async fn of_containers(netlink: &Netlink, block: Ipv4Net) -> io::Result<Vec<Namespace>> {
+/// The namespace of the oldest container on each bridge of the node. The network of a new container may be incomplete.
+pub(super) async fn of_containers(netlink: &Netlink, view: &NetworkView) -> io::Result<Vec<Namespace>> {
     let mut subnets = BTreeMap::new();
     for bridge in netlink.bridges().await? {
-        if let Some(address) = bridge.address.filter(|address| block.contains(address)) {
+        if let Some(address) = bridge.address.filter(|address| view.is_local(*address)) {
             subnets.extend(bridge.namespaces.iter().map(|id| (*id, subnet_of(address))));
         }
     }
@@ -71,7 +73,12 @@ pub(super) async fn of_containers(netlink: &Netlink, block: Ipv4Net) -> io::Resu
         // The process can have ended.
         let Ok(file) = File::open(path) else { continue };
         if let Some(subnet) = netlink.namespace_id(&file).await?.and_then(|id| subnets.get(&id)) {
-            found.entry(*subnet).or_insert_with(|| Namespace { file: Arc::new(file), label: format!("a container in {subnet}") });
+            let is_internal = view.subnets.get(subnet).is_some_and(|subnet| subnet.networks.are_internal());
+            found.entry(*subnet).or_insert_with(|| Namespace {
+                file: Arc::new(file),
+                label: format!("a container in {subnet}"),
+                is_internal,
+            });
         }
     }
     Ok(found.into_values().collect())

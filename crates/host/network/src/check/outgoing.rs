@@ -20,9 +20,9 @@ const MAX_SERVERS: usize = 8;
 
 pub(super) async fn check(scene: &Scene, targets: &CheckTargets) -> PathResult {
     // The stand-in is no substitute, because the rules of the engines do not apply to it.
-    let containers = &scene.sources[..scene.containers];
+    let containers: Vec<_> = scene.sources[..scene.containers].iter().filter(|source| !source.is_internal).collect();
     if containers.is_empty() {
-        return PathResult::untested(PATH, "no container with a cluster address runs on the node");
+        return PathResult::untested(PATH, "no container with a cluster address and an open network runs on the node");
     }
     let servers: Vec<_> = if let Some(target) = &targets.target {
         let Ok(Ok(addresses)) = timeout(LOOKUP_TIMEOUT, lookup_host(target.as_str())).await else {
@@ -52,7 +52,7 @@ pub(super) async fn check(scene: &Scene, targets: &CheckTargets) -> PathResult {
         )
     };
     let mut reached = open[0];
-    for (source, outcome) in containers.iter().zip(join_all(containers.iter().map(reach_any)).await) {
+    for (source, outcome) in containers.iter().zip(join_all(containers.iter().copied().map(reach_any)).await) {
         match outcome.map(|(server, _)| server) {
             Ok(server) => reached = server,
             Err(error) => {

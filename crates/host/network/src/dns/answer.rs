@@ -9,7 +9,7 @@ use hickory_proto::serialize::binary::{BinDecodable, BinEncodable, BinEncoder};
 use rand::seq::SliceRandom;
 
 use super::Transport;
-use super::zone::{Lookup, Zone};
+use super::zone::{Client, Lookup, Zone};
 
 const MAX_UDP_REPLY: u16 = 1232;
 /// Larger services answer with a random selection.
@@ -43,13 +43,15 @@ pub(super) fn decide(zone: &Zone, source: IpAddr, bytes: &[u8], transport: Trans
         reply.set_edns(edns);
     }
     let name = query.name.iter().map(String::from_utf8_lossy).collect::<Vec<_>>().join(".");
-    reply.metadata.response_code = match zone.client(source).map(|client| zone.lookup(client, &name)) {
+    let client = zone.client(source);
+    reply.metadata.response_code = match client.map(|client| zone.lookup(client, &name)) {
         None => ResponseCode::Refused,
         // The servers of the host may trust its address, so they receive no updates and no requests for a zone transfer.
         _ if header.op_code != OpCode::Query => ResponseCode::NotImp,
         _ if matches!(query.query_type, RecordType::AXFR | RecordType::IXFR) => ResponseCode::Refused,
         // Podman's own server has these names. A container asks it only after an error of this server.
         Some(Lookup::External) if name.ends_with(".dns.podman") => ResponseCode::Refused,
+        Some(Lookup::External) if !client.is_some_and(Client::may_leave) => ResponseCode::NXDomain,
         Some(Lookup::External) => {
             reply.metadata.response_code = ResponseCode::ServFail;
             return Some(Decision::Forward { failure: reply.to_vec().ok()? });

@@ -8,7 +8,7 @@ use hickory_proto::rr::{self, RecordType};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use ring_types::network::{AddressPlan, Endpoint, HostSuffix, LocalNetwork, Service, Subnet, subnet_of};
-use ring_types::{InstanceId, Name, RuntimeKind};
+use ring_types::{InstanceId, Name, Networks, RuntimeKind};
 use tempfile::NamedTempFile;
 
 use super::*;
@@ -27,7 +27,10 @@ fn name(text: &str) -> Name {
 fn add(view: &mut NetworkView, namespace: &str, service: &str, slot: u32, address: &str, ready: bool) {
     let address: Ipv4Addr = address.parse().unwrap();
     let (prefix, instance) = (subnet_of(address), InstanceId(uuid::Uuid::from_u128(address.to_bits().into())));
-    view.subnets.insert(prefix, Subnet { prefix, namespace: name(namespace), runtime: RuntimeKind::Docker });
+    view.subnets.insert(
+        prefix,
+        Subnet { prefix, namespace: name(namespace), runtime: RuntimeKind::Docker, networks: Networks::default() },
+    );
     view.endpoints.insert(
         address,
         Endpoint {
@@ -417,4 +420,16 @@ fn replicas_of_a_compose_service_have_numbers() {
     }
     view.services.get_mut(&(name("prod"), name("api"))).unwrap().round_robin = true;
     check(&view, "10.160.0.40", "api", NoError, &[PROD, REMOTE]);
+}
+
+#[test]
+fn an_internal_network_has_only_the_names_of_its_members() {
+    let (mut view, job) = (view(), "10.160.0.98");
+    add(&mut view, "prod", "job", 0, job, true);
+    view.subnets.get_mut(&subnet_of(job.parse().unwrap())).unwrap().networks.internal = vec!["back".to_owned()];
+    check(&view, job, "job", NoError, &[job]);
+    for name in ["api", "api.prod", "Web.v2.Test.EU", "www.example.test"] {
+        check(&view, job, name, NXDomain, &[]);
+    }
+    check(&view, PROD, "job.prod.ring.internal", NXDomain, &[]);
 }

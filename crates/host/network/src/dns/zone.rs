@@ -5,10 +5,10 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Instant;
 
+use ring_types::InstanceId;
 use ring_types::network::{
-    DOMAIN, Endpoint, HostSuffix, Ipv4Net, LocalNetwork, NetworkView, Service, node_address, stand_in_address, subnet_of,
+    DOMAIN, Endpoint, HostSuffix, Ipv4Net, LocalNetwork, NetworkView, Service, Subnet, node_address, stand_in_address, subnet_of,
 };
-use ring_types::{InstanceId, Name};
 
 use super::GivenAddresses;
 
@@ -16,8 +16,15 @@ use super::GivenAddresses;
 #[derive(Clone, Copy)]
 pub(super) enum Client<'a> {
     Host,
-    /// An instance, with its address.
-    Namespace(&'a Name, Ipv4Addr),
+    /// An instance, with its subnet and its address.
+    Instance(&'a Subnet, Ipv4Addr),
+}
+
+impl Client<'_> {
+    /// A forwarded query would carry data out of an internal network.
+    pub(super) fn may_leave(self) -> bool {
+        !matches!(self, Self::Instance(subnet, _) if subnet.networks.are_internal())
+    }
 }
 
 /// The meaning of a name.
@@ -39,13 +46,13 @@ struct Entry {
 
 impl Entry {
     fn belongs_to(&self, client: Client<'_>) -> bool {
-        matches!(client, Client::Namespace(namespace, _) if *namespace == self.service.namespace)
+        matches!(client, Client::Instance(subnet, _) if subnet.reaches(&self.service.namespace, &self.service.networks))
     }
 
     fn allows(&self, client: Client<'_>) -> bool {
         match client {
             Client::Host => true,
-            Client::Namespace(namespace, _) => self.service.allows(namespace),
+            Client::Instance(subnet, _) => self.belongs_to(client) || self.service.admits(subnet),
         }
     }
 
@@ -53,7 +60,7 @@ impl Entry {
     fn answer(&self, client: Client<'_>) -> Vec<Ipv4Addr> {
         // Programs listen on their own name, and health checks connect to it before the instance is ready.
         let own = match client {
-            Client::Namespace(_, source) => self.endpoints.iter().any(|one| one.address == source).then_some(source),
+            Client::Instance(_, source) => self.endpoints.iter().any(|one| one.address == source).then_some(source),
             Client::Host => None,
         };
         if self.service.round_robin {
@@ -127,8 +134,8 @@ pub(super) struct Zone {
     local: Option<LocalNetwork>,
     /// The blocks of all known nodes.
     blocks: BTreeSet<Ipv4Net>,
-    /// The namespace of each subnet of this node.
-    subnets: HashMap<Ipv4Net, Name>,
+    /// The subnets of this node.
+    subnets: HashMap<Ipv4Net, Subnet>,
     entries: Vec<Entry>,
     /// By `NAME.NAMESPACE`.
     services: Index,
@@ -148,7 +155,7 @@ impl Zone {
     pub(super) fn new(view: &NetworkView) -> Self {
         let mut zone = Self { local: view.local, blocks: view.assigned_blocks(), ..Self::default() };
         for subnet in view.subnets.values().filter(|subnet| view.is_local(subnet.prefix.network())) {
-            zone.subnets.insert(subnet.prefix, subnet.namespace.clone());
+            zone.subnets.insert(subnet.prefix, subnet.clone());
         }
         let mut positions = BTreeMap::new();
         for service in view.services.values() {
@@ -157,8 +164,7 @@ impl Zone {
         for endpoint in view.endpoints.values() {
             let (namespace, name) = (&endpoint.namespace, &endpoint.service);
             // Most jobs have endpoints without a service.
-            let position =
-                *positions.entry((namespace, name)).or_insert_with(|| zone.add(Service::new(namespace.clone(), name.clone())));
+            let position = *positions.entry((namespace, name)).or_insert_with(|| zone.add(service_of(view, endpoint)));
             // An instance without a stored suffix has its own name, so that name resolves too.
             let own = HostSuffix::of(endpoint.instance);
             zone.owners.insert(endpoint.address, (position, Some(endpoint.host_suffix.unwrap_or(own))));
@@ -207,7 +213,7 @@ impl Zone {
         {
             return Some(Client::Host);
         }
-        self.subnets.get(&subnet_of(source)).map(|namespace| Client::Namespace(namespace, source))
+        self.subnets.get(&subnet_of(source)).map(|subnet| Client::Instance(subnet, source))
     }
 
     /// Looks up a name without its final dot.
@@ -215,7 +221,7 @@ impl Zone {
         let found = self.resolve(client, name);
         if let Lookup::Addresses(addresses) = &found {
             // The health check of an instance can ask for its own name, and is no client.
-            let is_foreign = |address: &Ipv4Addr| !matches!(client, Client::Namespace(_, own) if own == *address);
+            let is_foreign = |address: &Ipv4Addr| !matches!(client, Client::Instance(_, own) if own == *address);
             self.given.record(addresses.iter().copied().filter(is_foreign), Instant::now());
         }
         found
@@ -232,7 +238,9 @@ impl Zone {
             return self.find(client, name).map_or(Lookup::External, Lookup::Addresses);
         };
         let searched = match client {
-            Client::Namespace(own, _) => strip_domain(name, own.as_str()).and_then(|name| self.find(client, name)),
+            Client::Instance(Subnet { namespace: own, .. }, _) => {
+                strip_domain(name, own.as_str()).and_then(|name| self.find(client, name))
+            }
             Client::Host => None,
         };
         searched.or_else(|| self.find(client, name)).map_or(Lookup::Missing, Lookup::Addresses)
@@ -242,7 +250,7 @@ impl Zone {
     fn find(&self, client: Client<'_>, name: &str) -> Option<Vec<Ipv4Addr>> {
         let is_own = |entry: &Entry| entry.belongs_to(client);
         let own = match client {
-            Client::Namespace(own, _) => [&format!("{name}.{own}"), name].into_iter().find_map(|name| {
+            Client::Instance(Subnet { namespace: own, .. }, _) => [&format!("{name}.{own}"), name].into_iter().find_map(|name| {
                 self.alias(client, name).or_else(|| self.qualified(client, name, &is_own)).or_else(|| self.slot(client, name))
             }),
             Client::Host => None,
@@ -264,7 +272,7 @@ impl Zone {
 
     /// Looks up `PROJECT-NAME-NUMBER.NAMESPACE`, whose numbers start at 1.
     fn slot(&self, client: Client<'_>, name: &str) -> Option<Vec<Ipv4Addr>> {
-        let Client::Namespace(own, _) = client else { return None };
+        let Client::Instance(Subnet { namespace: own, .. }, _) = client else { return None };
         let (start, number) = strip_domain(name, own.as_str())?.rsplit_once('-')?;
         let entry = &self.entries[*self.numbered.get(&format!("{start}.{own}").to_ascii_lowercase())?];
         let slot = number.parse::<u32>().ok()?.checked_sub(1).filter(|_| entry.belongs_to(client))?;
@@ -323,6 +331,12 @@ impl Zone {
             _ => Lookup::Missing,
         }
     }
+}
+
+/// The service of an endpoint that has none in the view.
+fn service_of(view: &NetworkView, endpoint: &Endpoint) -> Service {
+    let networks = view.subnets.get(&subnet_of(endpoint.address)).map(|subnet| subnet.networks.clone());
+    Service { networks: networks.unwrap_or_default(), ..Service::new(endpoint.namespace.clone(), endpoint.service.clone()) }
 }
 
 fn strip_domain<'a>(name: &'a str, domain: &str) -> Option<&'a str> {

@@ -33,7 +33,7 @@ impl HostState {
 #[cfg(test)]
 mod tests {
     use ring_types::network::{AddressPlan, Subnet};
-    use ring_types::{InstanceId, Name};
+    use ring_types::{InstanceId, Name, Networks};
 
     use super::*;
 
@@ -43,7 +43,10 @@ mod tests {
         let local = LocalNetwork { plan, block: plan.blocks().next().unwrap() };
         let (address, name) = (local.block.hosts().nth(40).unwrap(), Name::new("shop").unwrap());
         let mut view = NetworkView { local: Some(local), ..NetworkView::default() };
-        view.subnets.insert(subnet_of(address), Subnet { prefix: subnet_of(address), namespace: name.clone(), runtime });
+        view.subnets.insert(
+            subnet_of(address),
+            Subnet { prefix: subnet_of(address), namespace: name.clone(), runtime, networks: Networks::default() },
+        );
         if let Some((number, ready)) = instance {
             let endpoint = Endpoint {
                 address,

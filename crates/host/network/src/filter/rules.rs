@@ -1,16 +1,17 @@
 //! Translates a view into the chains and sets that `hooks.nft` uses.
 //!
-//! Identifiers contain only addresses. The lowest local subnet identifies a namespace. The chains `sender` and `receiver` return
-//! for an allowed connection. Sets contain a subnet as its first address, so they need no intervals.
+//! Identifiers contain only addresses. Subnets with the same namespace and networks have the same rights, and the lowest local one
+//! identifies this group. The chains `sender` and `receiver` return for an allowed connection. Sets contain a subnet as its first
+//! address, so they need no intervals.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
+use ring_types::RuntimeKind;
 use ring_types::network::{
     ALL_NAMESPACES, Endpoint, INTERFACE, Ipv4Net, LocalNetwork, NetworkView, SUBNET_PREFIX, Service, Subnet, instance_addresses,
     node_address, stand_in_address,
 };
-use ring_types::{Name, RuntimeKind};
 
 use super::cgroups::Cgroups;
 use super::table::Table;
@@ -64,9 +65,10 @@ pub(super) fn build(view: &NetworkView, local: LocalNetwork, backends: &Backends
         table.chains.insert(chain.to_owned(), Vec::new());
     }
     let shared: Vec<_> = service_endpoints(view).filter(|(_, service)| !service.allow_from.is_empty()).collect();
-    let mut namespaces = BTreeMap::new();
-    for Subnet { prefix, namespace, runtime } in local_subnets(view) {
-        let id = namespaces.entry(namespace).or_insert_with(|| identifier(prefix.network())).as_str();
+    let mut groups = BTreeMap::new();
+    for subnet @ Subnet { prefix, namespace, runtime, networks } in local_subnets(view) {
+        let first = groups.entry((namespace, networks)).or_insert(subnet);
+        let id = &identifier(first.prefix.network());
         table.add_rule("sender", format!("ip saddr {prefix} goto from_{id}"));
         table.add_rule("receiver", format!("ip daddr {prefix} ip saddr & {MASK} @subnets_{id} return"));
         // A reply must pass the host, which restores the virtual IP.
@@ -82,9 +84,11 @@ pub(super) fn build(view: &NetworkView, local: LocalNetwork, backends: &Backends
             RuntimeKind::Process => add_processes(&mut table, *prefix, id, cgroups),
         }
     }
-    for (namespace, id) in &namespaces {
-        add_namespace(&mut table, view, namespace, id, &shared);
+    for first in groups.values() {
+        add_group(&mut table, view, first, &shared);
     }
+    let internal = local_subnets(view).filter(|subnet| subnet.networks.are_internal());
+    table.add_set("internal_subnets", "ipv4_addr", internal.map(|subnet| subnet.prefix.network()));
     add_allowed_clients(&mut table, view, &shared);
     add_ingress(&mut table, view);
     table.add_rule("sender", "goto refuse".to_owned());
@@ -119,11 +123,12 @@ fn hooks(local: LocalNetwork) -> String {
         .replace("$subnet_mask", &MASK.to_string())
 }
 
-/// Adds the destinations that a local namespace may reach.
-fn add_namespace(table: &mut Table, view: &NetworkView, namespace: &Name, id: &str, shared: &[(&Endpoint, &Service)]) {
-    let subnets = view.subnets.values().filter(|subnet| subnet.namespace == *namespace);
+/// Adds the destinations that the group of a local subnet may reach.
+fn add_group(table: &mut Table, view: &NetworkView, first: &Subnet, shared: &[(&Endpoint, &Service)]) {
+    let id = identifier(first.prefix.network());
+    let subnets = view.subnets.values().filter(|subnet| first.reaches(&subnet.namespace, &subnet.networks));
     table.add_set(&format!("subnets_{id}"), "ipv4_addr", subnets.map(|subnet| subnet.prefix.network()));
-    let allowed = shared.iter().filter(|(_, service)| service.namespace != *namespace && service.allows(namespace));
+    let allowed = shared.iter().filter(|(_, service)| service.admits(first));
     table.add_set(&format!("allowed_{id}"), "ipv4_addr", allowed.map(|(endpoint, _)| endpoint.address));
     let rules = vec![
         format!("ip daddr & {MASK} @subnets_{id} return"),
@@ -140,8 +145,7 @@ fn add_allowed_clients(table: &mut Table, view: &NetworkView, shared: &[(&Endpoi
         if service.allow_from.iter().any(|allowed| allowed == ALL_NAMESPACES) {
             open.push(endpoint.address);
         } else {
-            let subnets =
-                view.subnets.values().filter(|subnet| subnet.namespace != service.namespace && service.allows(&subnet.namespace));
+            let subnets = view.subnets.values().filter(|subnet| service.admits(subnet));
             clients.extend(subnets.map(|subnet| format!("{} . {}", endpoint.address, subnet.prefix.network())));
         }
     }

@@ -1,7 +1,7 @@
 //! Tests of the translation from views to scripts.
 
 use ring_types::network::{AddressPlan, Endpoint, NodeTunnel, Peer, Service, Subnet, subnet_of};
-use ring_types::{InstanceId, Name, RuntimeKind};
+use ring_types::{InstanceId, Name, Networks, RuntimeKind};
 
 use super::*;
 
@@ -14,7 +14,10 @@ fn view(allow_from: &[&str]) -> NetworkView {
         let (namespace, name, address) =
             (Name::new(namespace).unwrap(), Name::new("storefront").unwrap(), address.parse().unwrap());
         let prefix = subnet_of(address);
-        view.subnets.insert(prefix, Subnet { prefix, namespace: namespace.clone(), runtime: RuntimeKind::Docker });
+        view.subnets.insert(
+            prefix,
+            Subnet { prefix, namespace: namespace.clone(), runtime: RuntimeKind::Docker, networks: Networks::default() },
+        );
         let allow_from = allow_from.iter().copied().map(str::to_owned).collect();
         let service =
             Service { virtual_ip: virtual_ip.parse().ok(), allow_from, ..Service::new(namespace.clone(), name.clone()) };
@@ -133,4 +136,20 @@ fn a_stable_virtual_ip_uses_unready_endpoints_only_without_a_ready_one() {
     assert_eq!(rules::backends(&view)[&virtual_ip], [new].into());
     view.endpoints.insert(old, ready);
     assert_eq!(rules::backends(&view)[&virtual_ip], [old].into());
+}
+
+#[test]
+fn an_internal_subnet_reaches_only_the_members_of_its_network() {
+    let mut view = view(&["*"]);
+    let (front, back) = (vec!["front".to_owned()], vec!["back".to_owned()]);
+    for (prefix, open, internal) in [("10.160.0.64/27", vec![], &back), ("10.160.8.64/27", front, &back)] {
+        let (prefix, networks) = (prefix.parse().unwrap(), Networks { open, internal: internal.clone() });
+        view.subnets
+            .insert(prefix, Subnet { prefix, namespace: Name::new("shop").unwrap(), runtime: RuntimeKind::Docker, networks });
+    }
+    let table = table_of(&view);
+    let elements = |set: &str| table.sets[set].elements.iter().map(String::as_str).collect::<Vec<_>>();
+    assert_eq!(elements("internal_subnets"), ["10.160.0.64"]);
+    assert_eq!((elements("subnets_0aa00040"), elements("allowed_0aa00040")), (vec!["10.160.0.64", "10.160.8.64"], vec![]));
+    assert_eq!((elements("subnets_0aa00020"), elements("allowed_0aa00020")), (vec!["10.160.0.32"], vec!["10.160.8.34"]));
 }

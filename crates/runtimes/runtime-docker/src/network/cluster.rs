@@ -15,7 +15,7 @@ use ring_types::network::{HostSuffix, INTERFACE, Ipv4Net, gateway_of, subnet_of}
 use ring_types::{Name, NetworkMode, RuntimeKind};
 use serde_json::json;
 
-use super::{LABEL, bridge, failed, list, name_for};
+use super::{LABEL, bridge, failed, list};
 use crate::client::{error_message, status};
 use crate::config::Engine;
 use crate::containers::Containers;
@@ -43,7 +43,8 @@ pub(super) fn mtu(container: &ContainerInspectResponse) -> Option<u16> {
 /// Puts a container with a cluster address into its subnet. It gets no alias, because the engine would then resolve the name to
 /// local containers only.
 pub(crate) fn attach(body: &mut ContainerCreateBody, workload: &Workload) {
-    let (Some(attachment), Some(name)) = (&workload.network, name_for(workload)) else { return };
+    let Some(attachment) = &workload.network else { return };
+    let name = name(&workload.spec.namespace, attachment.address);
     let octets = attachment.address.octets().map(|octet| format!("{octet:02x}"));
     let endpoint = EndpointSettings {
         ipam_config: Some(EndpointIpamConfig {

@@ -1,49 +1,38 @@
 //! Keeps the containers of a namespace connected while only some of them are in the cluster network.
 //!
-//! A container with a cluster address then also joins `ring_<namespace>`, with the name of its deployment as alias.
+//! A container with a cluster address then also joins the [local networks](super::local), with the name of its deployment as alias.
 
 use std::collections::HashMap;
 use std::io;
 
-use bollard::models::{ContainerInspectResponse, ContainerSummary, EndpointSettings, NetworkConnectRequest};
+use bollard::models::{ContainerInspectResponse, ContainerSummary};
 use hyper::Method;
-use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
+use ring_runtime::{RuntimeError, RuntimeErrorKind};
 use ring_types::{InstanceId, StartFailure};
 use tokio::process::Command;
 
-use super::{cluster, container_networks, failed};
-use crate::client::{FILES_TIMEOUT, error_message, status};
+use super::{cluster, container_networks};
+use crate::client::{FILES_TIMEOUT, error_message};
 use crate::config::Engine;
 use crate::containers::{Containers, absent};
 use crate::http::libpod;
-use crate::labels;
-use crate::state::{command_error, was_started};
+use crate::state::command_error;
 
 /// The domain of the aliases in Podman. The DNS server of ring must refuse it, so that resolvers ask their next server.
 const PODMAN_DOMAIN: &str = "dns.podman";
 
-/// Connects a new container to the network of its namespace, if containers outside the cluster network run there.
-pub(crate) async fn connect(containers: &Containers, workload: &Workload) -> Result<(), RuntimeError> {
-    if workload.network.is_none() {
-        return Ok(());
+/// Those of the local networks in which containers without a cluster address run.
+pub(super) async fn needed(containers: &Containers, names: Vec<String>) -> Result<Vec<String>, RuntimeError> {
+    let mut needed = Vec::new();
+    for name in names {
+        let filters =
+            HashMap::from([("network".to_owned(), vec![name.clone()]), ("status".to_owned(), vec!["running".to_owned()])]);
+        let request = async { Ok(containers.list(filters).await?.iter().all(is_in_cluster)) };
+        if !containers.networks.is_in_cluster.read(&name, request).await? {
+            needed.push(name);
+        }
     }
-    let name = &labels::network_name(&workload.spec.namespace);
-    let filters = HashMap::from([("network".to_owned(), vec![name.clone()]), ("status".to_owned(), vec!["running".to_owned()])]);
-    let request = async { Ok(containers.list(filters).await?.iter().all(is_in_cluster)) };
-    if containers.networks.is_in_cluster.read(name, request).await? {
-        return Ok(());
-    }
-    let Some(container) = containers.inspect(workload.instance).await? else { return Ok(()) };
-    if container.state.as_ref().is_some_and(was_started) || container_networks(&container).contains(name) {
-        return Ok(());
-    }
-    let alias = EndpointSettings { aliases: Some(labels::aliases(&workload.spec)), ..EndpointSettings::default() };
-    let request = NetworkConnectRequest { container: container.id.unwrap_or_default(), endpoint_config: Some(alias) };
-    match containers.client.request(|docker| async move { docker.connect_network(name, request).await }).await? {
-        // A missing network was removed with its last container.
-        Err(error) if status(&error) != Some(404) => Err(failed(&containers.client, name, &error)),
-        _ => Ok(()),
-    }
+    Ok(needed)
 }
 
 fn is_in_cluster(container: &ContainerSummary) -> bool {
@@ -51,7 +40,7 @@ fn is_in_cluster(container: &ContainerSummary) -> bool {
     networks.is_some_and(|networks| networks.keys().any(|name| cluster::subnet(name).is_some()))
 }
 
-/// Corrects a Podman container with both networks before its process starts. Podman adds two default routes in random order, and
+/// Corrects a Podman container with both kinds of networks before its process starts. Podman adds their default routes in random order, and
 /// only one name server.
 pub(crate) async fn before_start(containers: &Containers, instance: InstanceId, id: &str) -> Result<(), RuntimeError> {
     if containers.config.engine != Engine::Podman {
@@ -68,31 +57,35 @@ pub(crate) async fn before_start(containers: &Containers, instance: InstanceId, 
         return Err(client.error(kind, "the engine cannot start the container", &error));
     }
     let container = containers.inspect(instance).await?.ok_or_else(|| absent(instance))?;
-    prefer_cluster(container, name).await.map_err(|error| {
+    prefer_cluster(container, &others).await.map_err(|error| {
         let message =
             format!("network '{name}': cannot set route and name servers: {error}; check that the host has `nsenter` and `ip`");
         RuntimeError::start(StartFailure::Network, message)
     })
 }
 
-/// Removes the default route through the network `name`, and makes its gateway the second name server.
-async fn prefer_cluster(container: ContainerInspectResponse, name: &str) -> io::Result<()> {
-    let gateway = container.network_settings.and_then(|settings| settings.networks?.remove(name)?.gateway);
-    let pid = container.state.and_then(|state| state.pid);
-    let (Some(gateway), Some(pid @ 1..)) = (gateway, pid) else {
-        return Err(io::Error::other("the engine reports no gateway or no process"));
+/// Removes the default routes through the local networks, and makes their gateways further name servers.
+async fn prefer_cluster(container: ContainerInspectResponse, local: &[String]) -> io::Result<()> {
+    let Some(pid @ 1..) = container.state.and_then(|state| state.pid) else {
+        return Err(io::Error::other("the engine reports no process"));
     };
-    let mut command = Command::new("nsenter");
-    command.arg(format!("--net=/proc/{pid}/ns/net")).args(["ip", "route", "flush", "exact", "0.0.0.0/0", "via"]).arg(&gateway);
-    let output = command.output().await?;
-    if !output.status.success() {
-        return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
+    let mut networks = container.network_settings.and_then(|settings| settings.networks).unwrap_or_default();
+    // An internal network may have no gateway.
+    let gateways = local.iter().filter_map(|name| networks.remove(name)?.gateway);
+    let gateways: Vec<_> = gateways.filter(|gateway| !gateway.is_empty()).collect();
+    for gateway in &gateways {
+        let mut command = Command::new("nsenter");
+        command.arg(format!("--net=/proc/{pid}/ns/net")).args(["ip", "route", "flush", "exact", "0.0.0.0/0", "via", gateway]);
+        let output = command.output().await?;
+        if !output.status.success() {
+            return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
+        }
     }
     // The path is empty if the workload mounts its own file.
     let Some(path) = container.resolv_conf_path.filter(|path| !path.is_empty()) else { return Ok(()) };
     let host = container.host_config.unwrap_or_default();
     let (mut servers, mut search) = (host.dns.unwrap_or_default(), host.dns_search.unwrap_or_default());
-    servers.push(gateway);
+    servers.extend(gateways);
     search.insert(search.len().min(1), PODMAN_DOMAIN.to_owned());
     tokio::fs::write(path, format!("search {}\nnameserver {}\n", search.join(" "), servers.join("\nnameserver "))).await
 }

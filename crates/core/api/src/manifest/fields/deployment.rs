@@ -79,6 +79,7 @@ pub(crate) fn read_deployment(
         aliases: spec.aliases,
         stable_name: spec.stable_name,
         round_robin: spec.round_robin,
+        networks: spec.networks,
     } = read.network;
     // The rules of a schedule limit the length of the name.
     if let Some(name) = name.as_ref().filter(|_| spec.schedule.is_some()) {

@@ -65,7 +65,7 @@ table! {
             // The bindings above stand for these fields. Add no other field to this list.
             name: _, namespace: _, config: _, network: _, allow_from: _, on_node_loss: _, reschedule_with_data: _,
             parallel: _, container: _, replicas: _, every_node: _, placement: _, node_group: _, restart: _, restart_on: _,
-            aliases: _, stable_name: _, round_robin: _,
+            aliases: _, stable_name: _, round_robin: _, networks: _,
             // Only the server sets it.
             one_off: _,
         },
@@ -230,6 +230,7 @@ impl From<&Specification> for DeploymentFields {
                 aliases: spec.aliases.clone(),
                 stable_name: spec.stable_name,
                 round_robin: spec.round_robin,
+                networks: spec.networks.clone(),
             },
             replicas: if spec.every_node { Replicas::All } else { Replicas::Count(spec.replicas) },
             placement: PlacementFields { rules: spec.placement.clone(), group: spec.node_group.clone() },

@@ -1,7 +1,7 @@
 //! Published ports and the network of a deployment.
 
-use ring_types::spec_limits::{MAX_ALIASES, MAX_ALLOW_FROM};
-use ring_types::{NetworkMode, Port, Protocol};
+use ring_types::spec_limits::{MAX_ALIASES, MAX_ALLOW_FROM, MAX_NETWORKS};
+use ring_types::{NetworkMode, Networks, Port, Protocol};
 
 use crate::manifest::syntax::Node;
 use crate::manifest::table::Shape::{Boolean, Words};
@@ -37,14 +37,22 @@ pub(crate) struct NetworkFields {
     pub(super) aliases: Vec<String>,
     pub(super) stable_name: bool,
     pub(super) round_robin: bool,
+    pub(super) networks: Networks,
 }
 
 switch!(resolve: "ready", "stable");
 
 table! {
-    NETWORK: NetworkFields = NetworkFields { mode, allow_from, aliases, stable_name, round_robin }, "Network", "";
+    NETWORK: NetworkFields = NetworkFields { mode, allow_from, aliases, stable_name, round_robin, networks: Networks { open, internal } },
+    "Network", "";
     "mode": Words(NetworkMode::WORDS), "`bridge`",
-        "`host` uses the network of the node. It allows no `ports` and only one replica, or `replicas: all`.", mode;
+        "`host` uses the network of the node. It allows no `ports` and only one replica, or `replicas: all`. `none` gives \
+         a container only a loopback interface.", mode;
+    "join": list(&[TEXT]).at_most(MAX_NETWORKS), "`[default]`",
+        "The [networks](network.md#networks-in-a-namespace) of a container. It reaches only their members in its namespace.",
+        open, write unless_default;
+    "join_internal": list(&[TEXT]).at_most(MAX_NETWORKS), "none",
+        "Networks without a way out of the namespace. With this field, `join` has no default.", internal, write unless_default;
     "allow_from": list(&[TEXT.such_as(&["shop", "*"])]).at_most(MAX_ALLOW_FROM), "none",
         "Other namespaces that may connect through the cluster network. `\"*\"` allows all. Not with mode `host`.",
         allow_from;

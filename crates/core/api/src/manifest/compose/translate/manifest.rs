@@ -7,6 +7,7 @@ use super::files::Files;
 use super::volumes::Volumes;
 use super::{
     command, container, dependencies, environment, health, image, lifecycle, network, placement, ports, resources, selection,
+    separation,
 };
 use crate::manifest::ENV_FILE;
 use crate::manifest::compose::loader::Merged;
@@ -34,7 +35,7 @@ pub(crate) fn translate(project: &Project<'_>, options: &Options, merged: &Merge
     let cx = Context { project, merged, report, services: &services, keep_variables: options.keep_variables };
     let volumes = Volumes::read(&cx);
     let (grouped, proxied) = (placement::services_of_one_host(&cx, &volumes.mounts), placement::services_of_one_proxy(&cx));
-    network::report_separation(&cx);
+    let is_separated = separation::is_needed(&cx);
     let (mut needs, mut files, mut deployments) = (Needs::default(), Files::default(), Item::map([]));
     needs.grouped_for_ports = proxied.difference(&grouped).map(|name| (*name).to_owned()).collect();
     // Volumes, groups and aliases follow from the whole project, so that a service is the same in each selection.
@@ -48,6 +49,9 @@ pub(crate) fn translate(project: &Project<'_>, options: &Options, merged: &Merge
         }
         for part in PARTS {
             part(&cx, service, &mut out);
+        }
+        if is_separated {
+            separation::translate(&cx, service, &mut out);
         }
         let mut mounts = volumes.translate(service, &mut out, &mut needs);
         mounts.extend(files.mounts(&cx, service, &mut needs));

@@ -17,6 +17,7 @@ mod placement;
 mod ports;
 mod resources;
 mod selection;
+mod separation;
 mod volumes;
 
 pub use local_paths::local_volume_name;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::context::{Context, Service};
+use super::separation;
 use crate::manifest::compose::model::{Item, Rank};
 
 /// The limit of DNS for one part of a name.
@@ -14,6 +15,7 @@ pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item)
     let mode = &service["network_mode"];
     match mode.as_str() {
         _ if service.uses_host_network() => return out.set("network.mode", mode.with("host")),
+        _ if separation::mode(service.item) == "none" => return out.set("network.mode", mode.with("none")),
         "" | "bridge" | "default" | "none" => {}
         other if other.contains(':') => {
             let reason = "two instances cannot share a network interface: run both programs in one service, or \
@@ -103,24 +105,4 @@ fn check_address(cx: &Context<'_>, owner: &Service<'_>, address: &Item) {
         cx.report.reject(user, if needs_address { other } else { &reason });
     }
     cx.report.warn(Rank::Behaviour, address, "ring assigns no fixed address: let clients use the name of the service");
-}
-
-/// Warns once if Compose prevents a connection that ring allows.
-pub(super) fn report_separation(cx: &Context<'_>) {
-    let defined = &cx.merged.root["networks"];
-    let joined: Vec<_> =
-        cx.services.iter().map(|service| (service, networks(service))).filter(|(_, all)| !all.is_empty()).collect();
-    let pair = joined.iter().find_map(|(a, own)| Some((*a, joined.iter().find(|(_, other)| own.is_disjoint(other))?.0)));
-    let internal = joined.iter().find(|(_, all)| all.iter().all(|name| defined[*name]["internal"].is_true()));
-    let offline = cx.services.iter().find(|one| one["network_mode"].as_str() == "none").or(internal.map(|(service, _)| *service));
-    let mut lost = Vec::new();
-    lost.extend(pair.map(|(a, b)| format!("{} can reach {}", a.name, b.name)));
-    lost.extend(offline.map(|service| format!("{} can reach the internet", service.name)));
-    if let Some(service) = offline.or(pair.map(|(a, _)| a)) {
-        let reason = format!(
-            "all services share one network, so for example {}: use several projects or a firewall to prevent that",
-            lost.join(", and ")
-        );
-        cx.report.warn(Rank::Security, defined.or(&service["network_mode"]).or(service.item), reason);
-    }
 }

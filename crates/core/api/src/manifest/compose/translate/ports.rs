@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use super::context::{Context, Service};
+use super::separation;
 use crate::manifest::compose::model::{Item, Rank};
 
 /// Each port of a range becomes one entry of the specification.
@@ -21,6 +22,11 @@ pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item)
     // The engine ignores them too.
     if service.uses_host_network() {
         return;
+    }
+    if separation::is_offline(cx, service) && !service["ports"].is_empty() {
+        let reason =
+            "as in Compose, a service publishes no port without a network that is not internal: add one, or remove the ports";
+        return cx.report.warn(Rank::Behaviour, &service["ports"], reason);
     }
     let (mut seen, mut found) = (BTreeSet::new(), Vec::new());
     for item in service["ports"].children() {
