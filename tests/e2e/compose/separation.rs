@@ -20,14 +20,9 @@ const REACHED: [(&str, &str); 5] = [
 ];
 const OUTSIDE_PORT: u16 = 8099;
 
-/// The namespace and the variables of each copy of the project. Those in `local-*` have no cluster network, as with `ring dev`.
-const COPIES: [(&str, &str); 5] = [
-    ("one-host", ""),
-    ("two-hosts", "SECOND=a2"),
-    ("podman", "SECOND=a2 RUNTIME=podman"),
-    ("local-docker", ""),
-    ("local-podman", "RUNTIME=podman"),
-];
+/// The namespace and the variables of each copy of the project. `local` has no cluster network, as with `ring dev`.
+const COPIES: [(&str, &str); 4] =
+    [("one-host", ""), ("two-hosts", "SECOND=a2"), ("podman", "SECOND=a2 RUNTIME=podman"), ("local", "")];
 
 #[test]
 fn networks_separate_services_as_with_docker_compose() {
@@ -50,11 +45,11 @@ fn networks_separate_services_as_with_docker_compose() {
     let folder = copy("original", &format!("'{}' --progress quiet up --detach", compose.display()));
     compare("Compose", &outside, |service, script| exec_with_compose(&laptop, &compose, &folder, [service, script]));
 
+    for namespace in ["local", "refused"] {
+        laptop.ring.ok(["namespace", "create", namespace]).unwrap();
+        laptop.ring.ok(["network", "disable", namespace]).unwrap();
+    }
     for (namespace, variables) in COPIES {
-        if namespace.starts_with("local-") {
-            laptop.ring.ok(["namespace", "create", namespace]).unwrap();
-            laptop.ring.ok(["network", "disable", namespace]).unwrap();
-        }
         copy(namespace, &format!("{variables} ring apply --detach -n {namespace}"));
     }
     for (namespace, _) in COPIES {
@@ -62,6 +57,8 @@ fn networks_separate_services_as_with_docker_compose() {
             laptop.ring.ok(["exec", "-n", namespace, service, "--", "sh", "-c", script])
         });
     }
+    let refused = laptop.shell(&folder, "RUNTIME=podman ring apply --detach -n refused").unwrap().error().unwrap();
+    assert!(refused.contains("Podman separates networks only in the cluster network"), "{refused}");
     // A container without a way out is no fault of its host.
     let check = || laptop.ring.ok(["network", "check", "--target", &outside]).map(Some);
     wait::eventually(IN_TIME, "a passed check of the network", check).unwrap();
@@ -88,6 +85,9 @@ fn compare(copy: &str, outside: &str, exec: impl Fn(&str, &str) -> Result<String
     for (client, expected) in REACHED {
         wait::eventually(IN_TIME, &format!("{client} in {copy} to reach only '{expected}'"), || {
             let found = exec(client, &script)?;
+            // A repetition must not hide a connection that has succeeded once.
+            let is_allowed = |server| expected.split(' ').any(|allowed| allowed == server);
+            assert!(found.split_whitespace().all(is_allowed), "{client} in {copy} reaches by address and by name: {found:?}");
             ensure!(found.trim() == format!("{expected}\n{expected}").trim(), "it reaches by address and by name: {found:?}");
             Ok(Some(()))
         })

@@ -1033,7 +1033,9 @@ export interface components {
         ManifestNetwork: {
             aliases?: (string | number | boolean)[];
             allow_from?: (string | number | boolean)[];
-            mode?: "bridge" | "host";
+            join?: (string | number | boolean)[];
+            join_internal?: (string | number | boolean)[];
+            mode?: "bridge" | "host" | "none";
             resolve?: "ready" | "stable";
             round_robin?: boolean;
         };
@@ -1197,7 +1199,7 @@ export interface components {
         Network: {
             mode: components["schemas"]["NetworkMode"];
         };
-        NetworkMode: "bridge" | "host";
+        NetworkMode: "bridge" | "host" | "none";
         NetworkNamespace: {
             enabled: boolean;
             missing: components["schemas"]["MissingAddresses"][];

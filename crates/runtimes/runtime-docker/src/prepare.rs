@@ -32,6 +32,7 @@ struct ProvidedImage {
 /// Creates the container of a workload, unless it exists.
 pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Result<Prepared, RuntimeError> {
     let (config, spec) = (&containers.config, &*workload.spec);
+    network::local::check_separation(config.engine, workload)?;
     let resolver = network::cluster::resolver_file(config.engine, workload);
     let files: Vec<_> = workload.files.iter().chain(&resolver).cloned().collect();
     let paths = file_paths(containers, workload, files.len())?;

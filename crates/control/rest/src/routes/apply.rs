@@ -194,6 +194,7 @@ fn parse_manifest(body: &[u8], caller: &Caller, state: &State) -> Result<Manifes
     // These violations describe existing objects, so a caller without access to a namespace must not get them.
     if namespaces(&manifest).into_iter().all(|namespace| caller.may_access_namespace(namespace)) {
         violations.extend(feasibility::infeasible_ports(&manifest, state));
+        violations.extend(feasibility::unseparated_networks(&manifest, state));
         violations.extend(dependencies::violations(&manifest, state));
         violations.extend(missing_references::driver_mismatches(&manifest, state));
         violations.extend(runtime_changes::violations(&manifest, state));

@@ -1,8 +1,8 @@
-//! Rejects manifests that need more nodes than the cluster has.
+//! Rejects manifests that need nodes which the cluster does not have.
 
 use ring_api::manifest::{DeploymentEntry, Manifest};
 use ring_state::{Node, State};
-use ring_types::{Kind, NodeStatus, Rule, Specification, Violation};
+use ring_types::{Kind, Network, NodeStatus, Rule, RuntimeKind, Specification, Violation};
 
 /// Each replica that publishes a port needs its own node.
 pub(super) fn infeasible_ports(manifest: &Manifest, state: &State) -> Vec<Violation> {
@@ -24,6 +24,25 @@ pub(super) fn too_few_nodes(spec: &Specification, state: &State, path: String) -
     let message =
         format!("each replica publishes a port, so {replicas} replicas need as many nodes, but only {nodes} {verb} suitable");
     Some(Violation::new(path, "deployment.ports.published", Rule::Nodes, message))
+}
+
+/// Podman separates networks only in the cluster network. Each node checks this again, because it can lose its part.
+pub(super) fn unseparated_networks(manifest: &Manifest, state: &State) -> Vec<Violation> {
+    let attaches_podman = |node: &Node| {
+        node.block.is_some() && node.info.network.as_ref().is_some_and(|network| network.runtimes.contains(&RuntimeKind::Podman))
+    };
+    // A new namespace gets the setting of the cluster.
+    let gets_addresses = |spec: &Specification| {
+        let is_enabled = state.network_enabled() && state.namespace(&spec.namespace).is_none_or(|namespace| namespace.network);
+        is_enabled && state.nodes().any(|node| attaches_podman(node))
+    };
+    let check = |DeploymentEntry { spec, label, .. }: &DeploymentEntry| {
+        let is_separated = spec.runtime == RuntimeKind::Podman && spec.networks.all().any(|network| network != Network::DEFAULT);
+        let message = "Podman separates networks only in the cluster network: use runtime docker, or see `ring network status`";
+        let path = format!("deployments.{label}.runtime");
+        (is_separated && !gets_addresses(spec)).then(|| Violation::new(path, "deployment.runtime", Rule::Mismatch, message))
+    };
+    manifest.deployments.iter().filter_map(check).collect()
 }
 
 fn is_feasible(node: &Node, spec: &Specification) -> bool {

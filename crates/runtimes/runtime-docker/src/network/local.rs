@@ -4,10 +4,11 @@
 
 use bollard::models::{ContainerInspectResponse, EndpointSettings, NetworkConnectRequest};
 use ring_runtime::{RuntimeError, Workload};
-use ring_types::{Name, Network, NetworkMode, Specification};
+use ring_types::{Name, Network, NetworkMode, Specification, StartFailure};
 
 use super::{container_networks, failed, transition};
 use crate::client::status;
+use crate::config::Engine;
 use crate::containers::Containers;
 use crate::labels;
 use crate::state::was_started;
@@ -38,6 +39,17 @@ pub(crate) fn is_local(name: &str) -> bool {
 
 pub(crate) fn is_internal(name: &str) -> bool {
     name.starts_with(INTERNAL)
+}
+
+/// Podman forwards packets between its networks. Its option `isolate` is no remedy: in version 4.3, the service forgets it when
+/// a client lists the networks through the API of Docker.
+pub(crate) fn check_separation(engine: Engine, workload: &Workload) -> Result<(), RuntimeError> {
+    let is_separated = workload.spec.networks.all().any(|network| network != Network::DEFAULT);
+    if engine == Engine::Podman && workload.network.is_none() && is_separated {
+        let message = "Podman separates networks only in the cluster network: use runtime docker, or see `ring network status`";
+        return Err(RuntimeError::start(StartFailure::Config, message));
+    }
+    Ok(())
 }
 
 /// Makes a container reachable under the name and the aliases of its deployment.

@@ -40,7 +40,7 @@ fn is_in_cluster(container: &ContainerSummary) -> bool {
     networks.is_some_and(|networks| networks.keys().any(|name| cluster::subnet(name).is_some()))
 }
 
-/// Corrects a Podman container with both kinds of networks before its process starts. Podman adds their default routes in random order, and
+/// Corrects a Podman container with both networks before its process starts. Podman adds two default routes in random order, and
 /// only one name server.
 pub(crate) async fn before_start(containers: &Containers, instance: InstanceId, id: &str) -> Result<(), RuntimeError> {
     if containers.config.engine != Engine::Podman {
@@ -57,35 +57,31 @@ pub(crate) async fn before_start(containers: &Containers, instance: InstanceId, 
         return Err(client.error(kind, "the engine cannot start the container", &error));
     }
     let container = containers.inspect(instance).await?.ok_or_else(|| absent(instance))?;
-    prefer_cluster(container, &others).await.map_err(|error| {
+    prefer_cluster(container, name).await.map_err(|error| {
         let message =
             format!("network '{name}': cannot set route and name servers: {error}; check that the host has `nsenter` and `ip`");
         RuntimeError::start(StartFailure::Network, message)
     })
 }
 
-/// Removes the default routes through the local networks, and makes their gateways further name servers.
-async fn prefer_cluster(container: ContainerInspectResponse, local: &[String]) -> io::Result<()> {
-    let Some(pid @ 1..) = container.state.and_then(|state| state.pid) else {
-        return Err(io::Error::other("the engine reports no process"));
+/// Removes the default route through the network `name`, and makes its gateway the second name server.
+async fn prefer_cluster(container: ContainerInspectResponse, name: &str) -> io::Result<()> {
+    let gateway = container.network_settings.and_then(|settings| settings.networks?.remove(name)?.gateway);
+    let pid = container.state.and_then(|state| state.pid);
+    let (Some(gateway), Some(pid @ 1..)) = (gateway, pid) else {
+        return Err(io::Error::other("the engine reports no gateway or no process"));
     };
-    let mut networks = container.network_settings.and_then(|settings| settings.networks).unwrap_or_default();
-    // An internal network may have no gateway.
-    let gateways = local.iter().filter_map(|name| networks.remove(name)?.gateway);
-    let gateways: Vec<_> = gateways.filter(|gateway| !gateway.is_empty()).collect();
-    for gateway in &gateways {
-        let mut command = Command::new("nsenter");
-        command.arg(format!("--net=/proc/{pid}/ns/net")).args(["ip", "route", "flush", "exact", "0.0.0.0/0", "via", gateway]);
-        let output = command.output().await?;
-        if !output.status.success() {
-            return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
-        }
+    let mut command = Command::new("nsenter");
+    command.arg(format!("--net=/proc/{pid}/ns/net")).args(["ip", "route", "flush", "exact", "0.0.0.0/0", "via"]).arg(&gateway);
+    let output = command.output().await?;
+    if !output.status.success() {
+        return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
     }
     // The path is empty if the workload mounts its own file.
     let Some(path) = container.resolv_conf_path.filter(|path| !path.is_empty()) else { return Ok(()) };
     let host = container.host_config.unwrap_or_default();
     let (mut servers, mut search) = (host.dns.unwrap_or_default(), host.dns_search.unwrap_or_default());
-    servers.extend(gateways);
+    servers.push(gateway);
     search.insert(search.len().min(1), PODMAN_DOMAIN.to_owned());
     tokio::fs::write(path, format!("search {}\nnameserver {}\n", search.join(" "), servers.join("\nnameserver "))).await
 }

@@ -1,6 +1,6 @@
 x-server: &server
   image: ring-test/busybox:1
-  init: true
+  stop_signal: SIGKILL
   command: sh -c 'mkdir -p /www && echo $$NAME >/www/index.html && exec httpd -f -h /www'
 
 x-first: &first
