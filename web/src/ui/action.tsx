@@ -66,7 +66,7 @@ export function useSubmit(run: (form: FormData) => Promise<unknown>) {
 /** Only the preview of the current field values counts, so the action does what the dialog shows. */
 function usePreview({ preview }: Props) {
   const [shown, setShown] = useState<Preview>();
-  const newest = useRef<Promise<Preview>>();
+  const newest = useRef<Promise<Preview>>(undefined);
   async function load(form?: HTMLFormElement | null) {
     if (!preview || !form) return;
     setShown(undefined);
