@@ -31,7 +31,7 @@ jobs:
     timeout-minutes: ${{ inputs.all && 300 || 90 }}
     # The tests create network namespaces and start Docker daemons.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged
     steps:
       - uses: actions/checkout@v6
@@ -42,7 +42,7 @@ jobs:
       - run: rustup component add clippy rustfmt
       - uses: actions/setup-node@v6
         with:
-          node-version: 22
+          node-version: 26
       # It installs the tools that Debian 12 lacks, such as an S3 server and Compose 2.
       - uses: mamba-org/setup-micromamba@v2
         with:

@@ -175,7 +175,7 @@ pub fn measure_batch(runtime: &Runtime, rounds: usize) -> Result<Option<Table>> 
             system.title().to_owned(),
             middle(|cost| cost.start),
             format!("{:.3}", median(ratios())),
-            interval.map(|(low, high)| format!("{low:.3} to {high:.3}")).unwrap_or_default(),
+            interval.map_or_default(|(low, high)| format!("{low:.3} to {high:.3}")),
             middle(|cost| cost.busy),
             middle(|cost| cost.nodes),
         ]);

@@ -144,7 +144,7 @@ const FOR_TESTS: [&str; 3] = ["testkit", "guard", "features"];
 fn dependencies(name: &str) -> BTreeSet<String> {
     let text = std::fs::read_to_string(crates()[name].join("Cargo.toml")).unwrap();
     let manifest: toml::Table = text.parse().unwrap();
-    manifest.get("dependencies").and_then(toml::Value::as_table).map(|t| t.keys().cloned().collect()).unwrap_or_default()
+    manifest.get("dependencies").and_then(toml::Value::as_table).map_or_default(|t| t.keys().cloned().collect())
 }
 
 #[test]

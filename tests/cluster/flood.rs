@@ -36,7 +36,7 @@ impl FloodResults {
 }
 
 fn request(path: &str, token: Option<&str>) -> String {
-    let token = token.map(|token| format!("authorization: Bearer {token}\r\n")).unwrap_or_default();
+    let token = token.map_or_default(|token| format!("authorization: Bearer {token}\r\n"));
     format!("GET {path} HTTP/1.1\r\nhost: flood\r\n{token}\r\n")
 }
 

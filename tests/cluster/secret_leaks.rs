@@ -38,7 +38,7 @@ impl SearchText {
         let url = percent_encode(text);
         let mut forms = vec![text.to_owned(), hex::encode(bytes), hex::encode_upper(bytes), url.to_lowercase(), url];
         for skipped in 0..3 {
-            let whole = bytes[skipped..].chunks_exact(3).flatten().copied().collect::<Vec<_>>();
+            let whole = bytes[skipped..].as_chunks::<3>().0.iter().flatten().copied().collect::<Vec<_>>();
             forms.extend([STANDARD.encode(&whole), URL_SAFE.encode(&whole)]);
         }
         // JSON with escaped slashes, and a list of numbers, which is the derived debug output of bytes.

@@ -133,7 +133,7 @@ fn list_versions(cluster: &Cluster) -> Option<Value> {
 fn wait_only_version(cluster: &Cluster, id: &str, replicas: u64) {
     wait::eventually(2 * IN_TIME, &format!("{replicas} replicas of the new version, and no others"), || {
         let all = list_versions(cluster).unwrap_or_default();
-        let all = all.as_array().map(Vec::as_slice).unwrap_or_default();
+        let all = all.as_array().map_or_default(Vec::as_slice);
         let alone = all.len() == 1 && all[0]["id"] == id && all[0]["ready_replicas"] == replicas;
         Ok((alone && all[0]["instances"].as_array().unwrap().len() as u64 == replicas).then_some(()))
     })

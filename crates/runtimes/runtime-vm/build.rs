@@ -14,7 +14,7 @@ fn main() -> Result<(), String> {
     }
     let out = PathBuf::from(var("OUT_DIR")?);
     // Checks and builds have separate output directories. They share this one, because the dependencies of the init take a minute.
-    let dir = out.ancestors().nth(2).unwrap_or(&out).join("ring-guest-init");
+    let dir = out.ancestors().find(|folder| folder.ends_with("build")).unwrap_or(&out).join("ring-guest-init");
     let whom = if var("PROFILE")? == "release" { static_build::For::Release } else { static_build::For::Debug };
     let built = static_build::build(&guest.join("Cargo.toml"), &var("TARGET")?, &dir, whom)?;
     let init = out.join("ring-guest");

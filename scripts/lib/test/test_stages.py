@@ -24,7 +24,7 @@ PROGRAMS = {
                     >target/nextest/default/junit.xml ;;
         esac
     """,
-    "bin/rustc": 'echo "rustc ${RUST:-1.95.0}"',
+    "bin/rustc": 'echo "rustc ${RUST:-1.100.0}"',
     "scripts/previous": "echo 'no such commit'; exit 77",
     "scripts/lib/install-docker": "exit 77",
     # Each side of a named pipe waits for the other one.
@@ -45,7 +45,7 @@ class Stages(unittest.TestCase):
         (root / "bin").mkdir()
         os.mkfifo(root / "meeting")
         (root / "scripts/lib/test/small-lab.txt").write_text(variables.get("SMALL_LAB", ""))
-        (root / "Cargo.toml").write_text('rust-version = "1.95"\n')
+        (root / "Cargo.toml").write_text('rust-version = "1.100"\n')
         for name, script in PROGRAMS.items():
             (root / name).write_text(f"#!/bin/sh\n{script}\n")
             (root / name).chmod(0o755)
@@ -68,9 +68,9 @@ class Stages(unittest.TestCase):
         self.assertRegex(self.run_script(0, "default", "lab"), r"min  preparation\n.* min  build\n.* min  default\n.* min  lab\ntook ")
 
     def test_a_missing_requirement_of_a_step_fails_only_on_request(self) -> None:
-        findings = {"LINT": "a.rs:1:1: warning: new", "RUST": "1.96.0"}
-        self.assertIn("skipped: lints: Rust 1.96.0", self.run_script(0, **findings))
-        self.assertIn("failed: lints: Rust 1.96.0", self.run_script(1, RING_REQUIRE_LAB="1", **findings))
+        findings = {"LINT": "a.rs:1:1: warning: new", "RUST": "1.101.0"}
+        self.assertIn("skipped: lints: Rust 1.101.0", self.run_script(0, **findings))
+        self.assertIn("failed: lints: Rust 1.101.0", self.run_script(1, RING_REQUIRE_LAB="1", **findings))
 
     def test_a_stage_that_cannot_start_fails_the_run(self) -> None:
         output = self.run_script(1, "default", "upgrades")

@@ -110,7 +110,7 @@ impl Model<'_> {
     }
 
     fn return_to_backup(&mut self, data: u32) {
-        (self.rows, self.data) = (self.backups.last().map(|backup| backup.rows.clone()).unwrap_or_default(), data);
+        (self.rows, self.data) = (self.backups.last().map_or_default(|backup| backup.rows.clone()), data);
     }
 
     /// Runs the commands that `ring status` and their errors recommend, until a new instance has found its data.

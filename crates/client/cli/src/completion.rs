@@ -74,7 +74,7 @@ impl NamesOf {
 /// Completes the value of an argument with the names of objects.
 pub(crate) fn names(of: NamesOf) -> ArgValueCompleter {
     ArgValueCompleter::new(move |current: &OsStr| {
-        let request = Request::parse(WORDS.get().map(Vec::as_slice).unwrap_or_default());
+        let request = Request::parse(WORDS.get().map_or_default(Vec::as_slice));
         let names = request.run(of).unwrap_or_default();
         matching_names(&names, &current.to_string_lossy()).into_iter().map(CompletionCandidate::new).collect::<Vec<_>>()
     })

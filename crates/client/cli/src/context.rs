@@ -147,7 +147,7 @@ impl Context {
     /// The warnings about invalid values in the selected context.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let selected = self.file.context(self.globals.context.as_deref());
-        selected.map(|(name, _)| self.file.warnings(&format!("contexts.{name}."))).unwrap_or_default()
+        selected.map_or_default(|(name, _)| self.file.warnings(&format!("contexts.{name}.")))
     }
 
     /// The error for an unknown context, with the closest existing name.
@@ -162,7 +162,7 @@ impl Context {
         let (context, section) = found.map_or((chosen.unwrap_or(DEFAULT_CONTEXT), None), |(name, section)| (name, Some(section)));
         let from_env = env_var("RING_HOST");
         let from_file = section.map(|section| section.host.clone()).filter(|host| !host.is_empty());
-        let mut api = section.map(|section| section.api.clone()).unwrap_or_default();
+        let mut api = section.map_or_default(|section| section.api.clone());
         if from_env.is_some() && api.scheme == "http" {
             // This scheme applies only to the hosts of the context.
             BY_HOST.clone_into(&mut api.scheme);

@@ -174,7 +174,7 @@ pub(crate) fn io_message(error: &io::Error) -> String {
 
 /// The end of a message about an unknown name, with a suggestion.
 pub(crate) fn did_you_mean(near: Option<&str>) -> String {
-    near.map(|near| format!("; did you mean '{near}'?")).unwrap_or_default()
+    near.map_or_default(|near| format!("; did you mean '{near}'?"))
 }
 
 /// The number of violations. A violation without a path says that further ones are not listed.

@@ -222,7 +222,7 @@ fn hint_for(words: &[String]) -> Option<String> {
 
 /// The command for `get KIND [NAME]` and `describe KIND NAME`.
 fn kubectl_command(words: &[String]) -> &'static str {
-    let kind = words.get(1).map(|word| word.split('/').next().unwrap_or(word).to_lowercase()).unwrap_or_default();
+    let kind = words.get(1).map_or_default(|word| word.split('/').next().unwrap_or(word).to_lowercase());
     let known = KINDS.iter().find(|(names, ..)| names.split(' ').any(|name| name == kind));
     let has_name = words.get(2).is_some_and(|word| !word.starts_with('-'));
     known.map_or("ps", |(_, list, inspect)| if has_name { inspect } else { list })

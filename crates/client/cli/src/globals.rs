@@ -24,9 +24,7 @@ impl Globals {
     /// The given options for a shell, each with a space after it.
     pub(crate) fn written(&self) -> [String; 2] {
         let given = [("-c", self.context.clone()), ("--config", self.config.as_ref().map(|path| path.display().to_string()))];
-        given.map(|(option, value)| {
-            value.map(|value| format!("{option} {} ", crate::text::shell_word(&value))).unwrap_or_default()
-        })
+        given.map(|(option, value)| value.map_or_default(|value| format!("{option} {} ", crate::text::shell_word(&value))))
     }
 }
 

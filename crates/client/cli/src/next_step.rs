@@ -187,7 +187,7 @@ fn problem_step(problem: &Problem) -> String {
 fn plain_sentence(sentence: &str) -> String {
     let text = sentence.trim_end_matches('.').replace('`', "");
     let mut characters = text.chars();
-    characters.next().map(|first| first.to_lowercase().chain(characters).collect()).unwrap_or_default()
+    characters.next().map_or_default(|first| first.to_lowercase().chain(characters).collect())
 }
 
 /// The next step after a failed TLS connection. The user has to compare a new fingerprint before using it.

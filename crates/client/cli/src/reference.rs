@@ -58,7 +58,7 @@ fn section(path: &str, command: &Command) -> Vec<String> {
     out.push(format!("```text\n{usage}\n```"));
     let subcommands: Vec<_> = command
         .get_subcommands()
-        .map(|sub| format!("| `{path} {}` | {} |", sub.get_name(), sub.get_about().map(ToString::to_string).unwrap_or_default()))
+        .map(|sub| format!("| `{path} {}` | {} |", sub.get_name(), sub.get_about().map_or_default(ToString::to_string)))
         .collect();
     if !subcommands.is_empty() {
         out.push(format!("| command | description |\n|---|---|\n{}", subcommands.join("\n")));
@@ -82,7 +82,7 @@ fn row(arg: &Arg) -> String {
         (Some(short), None) => format!("`-{short}{value}`"),
         (None, None) => format!("`{}`", values.join(" ")),
     };
-    let help = arg.get_help().map(ToString::to_string).unwrap_or_default().replace('|', "\\|");
+    let help = arg.get_help().map_or_default(ToString::to_string).replace('|', "\\|");
     let possible: Vec<_> = arg.get_possible_values().iter().map(|v| format!("`{}`", v.get_name())).collect();
     let possible = if possible.is_empty() || !takes { String::new() } else { format!(": {}", possible.join(", ")) };
     let default: Vec<_> = arg.get_default_values().iter().map(|v| format!("`{}`", v.to_string_lossy())).collect();

@@ -6,7 +6,7 @@
 /// # Errors
 /// The problem and its position.
 pub(crate) fn decode(bytes: Vec<u8>) -> Result<String, String> {
-    let units = |order: fn([u8; 2]) -> u16| bytes[2..].chunks_exact(2).map(move |pair| order([pair[0], pair[1]]));
+    let units = |order: fn([u8; 2]) -> u16| bytes[2..].as_chunks::<2>().0.iter().map(move |pair| order(*pair));
     let wide = match bytes.get(..2) {
         Some([0xff, 0xfe]) => Some(char::decode_utf16(units(u16::from_le_bytes)).collect::<Result<String, _>>()),
         Some([0xfe, 0xff]) => Some(char::decode_utf16(units(u16::from_be_bytes)).collect()),

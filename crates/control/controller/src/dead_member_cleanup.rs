@@ -55,7 +55,7 @@ impl DeadMemberCleanup {
                 return;
             }
         }
-        let by = status.peers.iter().find(|peer| peer.id == status.id).map(|peer| peer.name.clone()).unwrap_or_default();
+        let by = status.peers.iter().find(|peer| peer.id == status.id).map_or_default(|peer| peer.name.clone());
         if let Err(error) = cluster.propose(removal_command(id, by)).await {
             tracing::warn!("control node {id} ({name}) is still listed in the state: {error}; run `ring cluster remove {name}`");
         }

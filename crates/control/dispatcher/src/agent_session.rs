@@ -135,7 +135,7 @@ impl AgentSession {
             control_addresses: control_addresses(state),
             generation: state.incarnation().0,
             format: DataFormat::CURRENT.0,
-            node_name: state.node(self.node).map(|n| n.name.to_string()).unwrap_or_default(),
+            node_name: state.node(self.node).map_or_default(|n| n.name.to_string()),
             may_have_leftovers: state.incarnation() != ClusterIncarnation::FIRST
                 || state.node(self.node).is_some_and(|node| node.host.ledger_since > Epoch(0)),
         }

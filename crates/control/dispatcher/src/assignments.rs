@@ -145,7 +145,7 @@ fn assignment(state: &State, instance: &Instance, jobs: &mut BTreeSet<Deployment
         gpus: instance.gpus.clone(),
         network_address: instance.network_address.map(u32::from),
         namespace_key: state.namespace(&deployment.spec.namespace).map(|namespace| namespace_key(namespace)),
-        schedule: deployment.run.as_ref().map(|run| run.schedule.to_string()).unwrap_or_default(),
+        schedule: deployment.run.as_ref().map_or_default(|run| run.schedule.to_string()),
     })
 }
 

@@ -35,7 +35,7 @@ async fn start_drain(context: &SessionContext, node: NodeId, request: &LeaveRequ
     if state.node(node).and_then(|known| known.drain).is_some_and(stays) {
         return Ok(state);
     }
-    let served_by = state.member(context.store.status().id).map(|member| member.name.to_string()).unwrap_or_default();
+    let served_by = state.member(context.store.status().id).map_or_default(|member| member.name.to_string());
     let update = NodeUpdate { drain: Some(within), until_return: true, shutdown: request.shutdown, ..NodeUpdate::new(node) };
     let by = if request.shutdown { "shutdown of the host" } else { "server.agent.drain_on_stop" };
     let note = AuditContext::for_system("node.update", by, served_by);

@@ -44,7 +44,7 @@ pub(super) async fn send_views(context: Arc<SessionContext>, node: NodeId, out: 
             let state = context.store.local_state();
             let update =
                 sent.advance(&context.secret, &state, check_certificates, |host| served_pem(&context.secret, &state, host));
-            (sent, update.map(split).unwrap_or_default())
+            (sent, update.map_or_default(split))
         });
         let Ok((advanced, parts)) = computing.await else {
             // The agent opens a new session.

@@ -56,7 +56,7 @@ fn add_data(
         registry: registry_credentials::login(key, state, deployment)?,
         exports: exports(state, spec)?,
         volume_ids: volume_ids(state, instance, spec)?,
-        slot_volumes: state.volume_home(deployment, instance.slot).map(|home| home.volumes.clone()).unwrap_or_default(),
+        slot_volumes: state.volume_home(deployment, instance.slot).map_or_default(|home| home.volumes.clone()),
         used_data: state.used_destinations(deployment, instance.slot),
         data_paths: state.required_data_paths(deployment).cloned().unwrap_or_default(),
         known_successors: successors.map(ToString::to_string).collect(),

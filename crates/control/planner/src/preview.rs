@@ -43,10 +43,7 @@ pub fn preview(state: &State, deployments: &[DeploymentId]) -> Vec<Preview> {
             placer.release(stopping);
         }
     }
-    found
-        .iter()
-        .map(|found| found.map(|deployment| preview_deployment(state, &mut placer, deployment)).unwrap_or_default())
-        .collect()
+    found.iter().map(|found| found.map_or_default(|deployment| preview_deployment(state, &mut placer, deployment))).collect()
 }
 
 /// Whether nodes should fetch the image of a deployment now: while it waits for a dependency, or for the first checks of its update.

@@ -78,7 +78,7 @@ impl FromRequestParts<App> for RequestContext {
             let detail = format!("Idempotency-Key must have 1 to {MAX_KEY} bytes");
             return Err(ApiError::new(ErrorCode::RequestIdempotencyKey, detail));
         }
-        let user = caller.as_ref().map(|caller| caller.user.id.0.into_bytes()).unwrap_or_default();
+        let user = caller.as_ref().map_or_default(|caller| caller.user.id.0.into_bytes());
         // The log remembers a refusal, so the repetition that accepts the losses has to be another request.
         let route = format!("{} {} {accepted}", parts.method, route(&parts.uri));
         Ok(Self(ids::request_id(&[b"api", &user, route.trim_end().as_bytes(), key.as_bytes()]), note, weight, accepted, caller))

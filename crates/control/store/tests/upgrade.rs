@@ -80,7 +80,7 @@ async fn a_minority_leaves_the_data_for_the_previous_program() {
     let upgrade = Upgrade::prepare(&member.config, Arc::new(Plain)).unwrap().unwrap();
     assert!(has(upgrade.state(), "late"));
     assert!(timeout(std::time::Duration::from_secs(1), upgrade.run(Vec::new())).await.is_err());
-    assert!(files(&member.dir) == before);
+    assert_eq!(files(&member.dir), before);
     let refused = Store::open(member.config.clone(), Arc::new(Plain)).await.err();
     assert!(matches!(refused, Some(StoreError::Migration { .. })), "{refused:?}");
 }

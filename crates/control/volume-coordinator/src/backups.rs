@@ -36,7 +36,7 @@ pub(crate) async fn back_up(
             run.cluster.survey_folder(&folder.name).await;
         }
         let repository = Some(run.cluster.repository(&policy.target, &run.transfer.namespace, &copy.name)?);
-        let content = copy.old.and_then(|id| state.volume(id)?.lineage.content).map(|id| id.to_string()).unwrap_or_default();
+        let content = copy.old.and_then(|id| state.volume(id)?.lineage.content).map_or_default(|id| id.to_string());
         let backup = Backup {
             repository,
             policy: Some(policy.to_wire()),
@@ -44,7 +44,7 @@ pub(crate) async fn back_up(
             check_part,
             content,
             confirms: true,
-            origin: origin.map(|origin| origin.to_string()).unwrap_or_default(),
+            origin: origin.map_or_default(|origin| origin.to_string()),
         };
         follow(run, old_data(&state, &run.transfer, copy), Work::Backup(backup), limit).await?;
     }

@@ -72,7 +72,7 @@ async fn fetch_images(run: &Run) -> Result<()> {
     let (state, transfer) = (run.cluster.store.local_state(), &*run.transfer);
     let users = state.transfer_users(transfer).filter(|user| user.is_current() && user.deployment.run.is_none());
     let deployments: BTreeMap<_, _> = users.map(|user| (user.deployment.id, user.deployment)).collect();
-    let volume = transfer.volumes.first().map(|copy| new_data(transfer, copy)).unwrap_or_default();
+    let volume = transfer.volumes.first().map_or_default(|copy| new_data(transfer, copy));
     for deployment in deployments.values() {
         let name = &deployment.spec.name;
         run.set_message(format!("prepares '{name}' on the destination"));

@@ -69,7 +69,7 @@ impl Run {
     /// Returns false if the phase has to wait.
     pub(crate) async fn try_enter(&self, phase: TransferPhase) -> Result<bool> {
         let wait = self.cluster.store.local_state().transfer_wait(&self.transfer, phase);
-        self.set_message(wait.as_ref().map(ToString::to_string).unwrap_or_default());
+        self.set_message(wait.as_ref().map_or_default(ToString::to_string));
         if wait.is_some() {
             return Ok(false);
         }

@@ -49,7 +49,7 @@ pub(crate) fn old_data(state: &State, transfer: &Transfer, copy: &VolumeCopy) ->
 }
 
 fn data(transfer: &Transfer, copy: &VolumeCopy, id: Option<VolumeId>) -> VolumeData {
-    let volume_id = id.map(|id| id.to_string()).unwrap_or_default();
+    let volume_id = id.map_or_default(|id| id.to_string());
     VolumeData { volume_id, namespace: transfer.namespace.to_string(), name: copy.name.to_string(), ..VolumeData::default() }
 }
 

@@ -91,7 +91,7 @@ fn names(events: &[&HookEvent], share: usize) -> String {
             _ if event.kind == HookKind::ProblemOpened => "WARN".to_owned(),
             _ => event.kind.to_string(),
         };
-        let place = subject.namespace.map(|namespace| format!(" in {namespace}")).unwrap_or_default();
+        let place = subject.namespace.map_or_default(|namespace| format!(" in {namespace}"));
         groups.entry((rank(event), label, place)).or_default().push(subject.name.unwrap_or(subject.kind));
     }
     let line = |label: &str, place: &str, all: &[String], shown: usize| {
@@ -113,7 +113,7 @@ fn text(event: &HookEvent) -> String {
         HookKind::ProblemOpened | HookKind::ProblemResolved => event.message.clone(),
         HookKind::Test => "ring sends its alerts to this channel. This is a test.".to_owned(),
         kind => {
-            let after = event.after.as_ref().map(|after| format!(" {after}")).unwrap_or_default();
+            let after = event.after.as_ref().map_or_default(|after| format!(" {after}"));
             let message = if event.message.is_empty() { String::new() } else { format!(": {}", event.message) };
             format!("{kind} {}{after}{message}", object(&event.object).full_name())
         }

@@ -28,7 +28,7 @@ impl Server {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let server = Self { address: listener.local_addr().unwrap().to_string(), seen: Arc::default() };
         let seen = server.seen.clone();
-        let header = format.map(|format| format!("ring-format: {format}\r\n")).unwrap_or_default();
+        let header = format.map_or_default(|format| format!("ring-format: {format}\r\n"));
         std::thread::spawn(move || {
             for mut stream in listener.incoming().map_while(Result::ok) {
                 let request = read(&stream);

@@ -33,7 +33,7 @@ impl Backup {
     pub(crate) fn new(id: Id, file: &SnapshotFile) -> Self {
         let counts =
             |summary: &SnapshotSummary| (summary.total_bytes_processed, summary.total_files_processed, summary.data_added_packed);
-        let (bytes, files, added) = file.summary.as_ref().map(counts).unwrap_or_default();
+        let (bytes, files, added) = file.summary.as_ref().map_or_default(counts);
         let (id, time_ms) = (id.to_hex().as_str().to_owned(), file.time.timestamp().as_millisecond());
         Self { id, time_ms, bytes, files, added, tags: file.tags.iter().cloned().collect() }
     }

@@ -44,7 +44,7 @@ pub struct TlsHost {
 
 impl State {
     pub fn ingress_settings(&self) -> IngressSettings {
-        self.meta().map(|meta| meta.ingress.clone()).unwrap_or_default()
+        self.meta().map_or_default(|meta| meta.ingress.clone())
     }
 
     pub fn acme_account(&self) -> Option<&AcmeAccount> {

@@ -254,7 +254,7 @@ fn deliveries_succeed_or_become_dead_letters_that_can_be_redelivered() {
     assert!(matches!(missing, Reply::Refused(refusal) if refusal.code == RefusalCode::NotFound));
     world.run(Command::Hook(HookCommand::Delete { webhook: id(1) }));
     assert_eq!((deliveries(&world.state, 1).len(), world.state.webhooks().count()), (0, 0));
-    assert!(world.state.backlog(id(1)) == ring_state::Backlog::default());
+    assert_eq!(world.state.backlog(id(1)), ring_state::Backlog::default());
 }
 
 #[test]

@@ -73,7 +73,7 @@ impl Follower<'_> {
             return;
         }
         // Instances of an earlier request stay in its trace.
-        let open = self.deployments.remove(&id).map(|earlier| earlier.open).unwrap_or_default();
+        let open = self.deployments.remove(&id).map_or_default(|earlier| earlier.open);
         if self.deployments.len() < MAX_DEPLOYMENTS {
             let seen = open.keys().copied().collect();
             self.deployments.insert(id, Followed { cause, added: Instant::now(), placement: None, seen, open });

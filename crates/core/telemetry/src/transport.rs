@@ -98,7 +98,7 @@ impl Transport {
         let body = Limited::new(body, MAX_BODY).collect().await;
         if !self.settings.is_grpc {
             // The status has confirmed the batch, so an unreadable body must not cause a retry.
-            return Ok(response::accepted(&body.map(Collected::to_bytes).unwrap_or_default()));
+            return Ok(response::accepted(&body.map_or_default(Collected::to_bytes)));
         }
         let body = body.map_err(|error| Failure::of_connection(&*error))?;
         // A response without a message has its status in the headers.

@@ -8,7 +8,7 @@ const MAX_SHOWN: usize = 500;
 
 /// Prints as one line, with the path inside the volume if the failure concerns a file.
 #[derive(Debug, thiserror::Error)]
-#[error("{}{cause}", .path.as_ref().map(|path| format!("{path}: ")).unwrap_or_default())]
+#[error("{}{cause}", .path.as_ref().map_or_default(|path| format!("{path}: ")))]
 pub struct Error {
     path: Option<String>,
     cause: String,

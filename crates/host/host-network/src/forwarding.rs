@@ -51,7 +51,7 @@ impl Forwarding {
             let Some(record) = self.file.read()? else { return Ok(()) };
             return self.join(record).await;
         }
-        let users = self.file.read()?.map(|record| record.users).unwrap_or_default();
+        let users = self.file.read()?.map_or_default(|record| record.users);
         let mut record = Record::new(of_host(interfaces::names()?), users)?;
         record.users.insert(self.user);
         // The record and the rules come first, so that a crash leaves no router and no change without its record.

@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 
-use futures::{TryStream, TryStreamExt};
+use futures::{FutureExt, TryStream, TryStreamExt};
+use ring_host_network::netlink::{io_error, list};
 use ring_types::network::{INTERFACE, Ipv4Net};
+use rtnetlink::packet_route::AddressFamily;
 use rtnetlink::packet_route::address::{AddressAttribute, AddressMessage};
 use rtnetlink::packet_route::link::{LinkAttribute, LinkMessage};
 use rtnetlink::packet_route::route::{
@@ -43,24 +45,24 @@ pub(crate) struct Netlink {
 impl Netlink {
     pub(crate) fn open() -> io::Result<Self> {
         let (connection, handle, _) = rtnetlink::new_connection()?;
-        Ok(Self { handle, listing: Mutex::new(()), _connection: AbortOnDropHandle::new(tokio::spawn(connection)) })
+        Ok(Self { handle, listing: Mutex::new(()), _connection: AbortOnDropHandle::new(tokio::spawn(connection.map(drop))) })
     }
 
-    async fn list<S: TryStream<Error = rtnetlink::Error>>(&self, request: impl FnOnce() -> S) -> io::Result<Vec<S::Ok>> {
+    async fn list<S: TryStream<Error = rtnetlink::Error>>(&self, request: impl Fn() -> S) -> io::Result<Vec<S::Ok>> {
         let _turn = self.listing.lock().await;
-        request().try_collect().await.map_err(io_error)
+        list(request).await
     }
 
     async fn links(&self) -> io::Result<Vec<LinkMessage>> {
-        self.list(|| self.handle.link().get().execute()).await
+        self.list(|| self.handle.link().dump().execute()).await
     }
 
     async fn routes(&self) -> io::Result<Vec<RouteMessage>> {
-        self.list(|| self.handle.route().get(RouteMessageBuilder::<Ipv4Addr>::new().build()).execute()).await
+        self.list(|| self.handle.route().dump().match_family(AddressFamily::Inet).execute()).await
     }
 
     async fn addresses(&self) -> io::Result<Vec<AddressMessage>> {
-        self.list(|| self.handle.address().get().execute()).await
+        self.list(|| self.handle.address().dump().execute()).await
     }
 
     pub(crate) async fn interfaces(&self) -> io::Result<Vec<Interface>> {
@@ -87,7 +89,7 @@ impl Netlink {
     }
 
     async fn link_index(&self, name: &str) -> io::Result<Option<u32>> {
-        let links = self.handle.link().get().match_name(name).execute();
+        let links = self.handle.link().dump().match_name(name).execute();
         match links.try_collect::<Vec<_>>().await.map_err(io_error) {
             Err(error) if Errno::from_io_error(&error) == Some(Errno::NODEV) => Ok(None),
             links => Ok(links?.first().map(|link| link.header.index)),
@@ -97,7 +99,7 @@ impl Netlink {
     /// Deletes an interface with its addresses and routes. Succeeds if it does not exist.
     pub(crate) async fn delete_link(&self, name: &str) -> io::Result<()> {
         let Some(index) = self.link_index(name).await? else { return Ok(()) };
-        match self.handle.link().del(index).execute().await.map_err(io_error) {
+        match self.handle.link().del_ifindex(index).execute().await.map_err(io_error) {
             Err(error) if Errno::from_io_error(&error) == Some(Errno::NODEV) => Ok(()),
             other => other,
         }
@@ -114,11 +116,11 @@ impl Netlink {
             }
         }
         if !present {
-            let mut request = self.handle.address().add(index, address.into(), 32);
+            let mut request = self.handle.address().add_ip(index, address.into(), 32);
             request.message_mut().attributes.retain(|attribute| !matches!(attribute, AddressAttribute::Broadcast(_)));
             request.execute().await.map_err(io_error)?;
         }
-        self.handle.link().set(LinkUnspec::new_with_index(index).mtu(mtu.into()).up().build()).execute().await.map_err(io_error)
+        self.handle.link().set(LinkUnspec::new_with_ifindex(index).mtu(mtu.into()).up().build()).execute().await.map_err(io_error)
     }
 
     /// Replaces the static routes of an interface. A destination that stays has a route at all times.
@@ -132,7 +134,7 @@ impl Netlink {
         for route in wanted.difference(&present) {
             let mut message = builder(*route, index).pref_source(source).build();
             message.attributes.extend(route.mtu.map(|mtu| RouteAttribute::Metrics(vec![RouteMetric::Mtu(mtu)])));
-            self.handle.route().add(message).replace().execute().await.map_err(io_error)?;
+            self.handle.route().replace(message).execute().await.map_err(io_error)?;
         }
         for old in present.difference(wanted) {
             if !wanted.iter().any(|new| (new.destination, new.local) == (old.destination, old.local)) {
@@ -149,7 +151,7 @@ impl Netlink {
 fn builder(route: Route, index: u32) -> RouteMessageBuilder<Ipv4Addr> {
     let to = route.destination;
     let builder =
-        RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(to.network(), to.prefix_len()).output_interface(index);
+        RouteMessageBuilder::<Ipv4Addr>::new_static().destination_prefix(to.network(), to.prefix_len()).output_interface(index);
     if route.local {
         builder.kind(RouteType::Local).scope(RouteScope::Host).table_id(LOCAL_TABLE)
     } else {
@@ -180,13 +182,6 @@ fn gateway_of(message: &RouteMessage) -> Option<IpAddr> {
 fn address_of(message: &AddressMessage) -> Option<IpAddr> {
     let local = attribute!(message.attributes, AddressAttribute::Local(address) => *address);
     local.or_else(|| attribute!(message.attributes, AddressAttribute::Address(address) => *address))
-}
-
-fn io_error(error: rtnetlink::Error) -> io::Error {
-    match error {
-        rtnetlink::Error::NetlinkError(message) => message.to_io(),
-        other => io::Error::other(other.to_string()),
-    }
 }
 
 #[cfg(test)]

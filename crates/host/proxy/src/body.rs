@@ -59,7 +59,7 @@ impl Body for RequestBody {
 
     fn size_hint(&self) -> SizeHint {
         let Some(exchange) = &self.0 else { return SizeHint::with_exact(0) };
-        exchange.body.borrow().as_ref().map(Body::size_hint).unwrap_or_default()
+        exchange.body.borrow().as_ref().map_or_default(Body::size_hint)
     }
 }
 

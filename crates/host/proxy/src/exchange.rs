@@ -168,7 +168,7 @@ impl Exchange {
         }
         self.unreachable_since.set(Some(since));
         let table = self.shared().table.load();
-        let allowed = table.current(self.target.get()?).map(|now| now.allowed(self.choice.get())).unwrap_or_default();
+        let allowed = table.current(self.target.get()?).map_or_default(|now| now.allowed(self.choice.get()));
         let other = allowed.iter().any(|one| !one.is_in(&blocks));
         (other || worker.expired(since, self.shared().limits.backend_wait)).then_some(Failure::Unreachable)
     }

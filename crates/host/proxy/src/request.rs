@@ -197,7 +197,7 @@ fn rewrite_target(head: &mut Parts, route: &Route) -> http::Result<()> {
     if head.uri.authority().is_some() {
         // The authority in the target has selected the route, so the instance must not see another host.
         head.headers.remove(HOST);
-        head.uri = head.uri.path_and_query().cloned().map(Uri::from).unwrap_or_default();
+        head.uri = head.uri.path_and_query().cloned().map_or_default(Uri::from);
     }
     if route.strip_path && route.path != "/" {
         let rest = path::rest(head.uri.path(), &route.path);

@@ -151,7 +151,7 @@ impl Rules {
 
     /// Whether a request that has passed the `earlier` rules has passed the access rules of these too.
     pub(crate) fn are_implied_by(&self, earlier: Option<&Self>) -> bool {
-        let (allow, logins) = earlier.map(|rules| (&rules.allow[..], &rules.logins[..])).unwrap_or_default();
+        let (allow, logins) = earlier.map_or_default(|rules| (&rules.allow[..], &rules.logins[..]));
         let was_checked = |new: &Logins| logins.iter().any(|old| (&old.namespace, &old.secret) == (&new.namespace, &new.secret));
         self.allow.iter().all(|list| allow.contains(list)) && self.logins.iter().all(was_checked)
     }

@@ -61,11 +61,11 @@ impl Target {
             Some(same.map_or_else(|| Arc::new(Upstream::new(backend, verifier)), |known| Arc::clone(known)))
         };
         let upstreams: Vec<_> = backends.into_iter().filter_map(reuse).collect();
-        let (tls_problems, temporary) = (authorities.problems, old.map(|old| old.temporary.clone()).unwrap_or_default());
+        let (tls_problems, temporary) = (authorities.problems, old.map_or_default(|old| old.temporary.clone()));
         let name = key.to_string();
         let log_fields = access_log::route_fields(&name, &namespace, &deployment);
         let rules = Rules::new(rules, &name);
-        let counters = old.map(|old| old.counters.clone()).unwrap_or_default();
+        let counters = old.map_or_default(|old| old.counters.clone());
         let turn = AtomicUsize::new(rand::random::<u16>().into());
         let mut new = Self {
             route,

@@ -62,7 +62,7 @@ impl Body for Upload {
     fn size_hint(&self) -> SizeHint {
         match self {
             Self::Http1(body) => body.size_hint(),
-            Self::Http2 { remaining, .. } => remaining.map(SizeHint::with_exact).unwrap_or_default(),
+            Self::Http2 { remaining, .. } => remaining.map_or_default(SizeHint::with_exact),
         }
     }
 }

@@ -126,7 +126,7 @@ fn changes(mut current: HashMap<Key, KernelPeer>, wanted: &[PeerConfig]) -> Vec<
             IpAttribute::IpAddr(peer.allowed.network().into()),
             IpAttribute::Cidr(peer.allowed.prefix_len()),
         ];
-        let old = current.remove(&peer.public_key).map(|old| old.allowed).unwrap_or_default();
+        let old = current.remove(&peer.public_key).map_or_default(|old| old.allowed);
         if !matches!(old.as_slice(), [only] if allowed.iter().all(|attribute| only.0.contains(attribute))) {
             updates.push(WireguardPeer(vec![
                 PeerAttribute::PublicKey(peer.public_key),

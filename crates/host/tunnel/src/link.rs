@@ -27,7 +27,7 @@ impl<'a> Link<'a> {
             if required.is_none_or(|required| required == kind) {
                 return Ok(kind);
             }
-            self.handle.link().del(index).execute().await.map_err(to_io)?;
+            self.handle.link().del_ifindex(index).execute().await.map_err(to_io)?;
         }
         if required == Some(DeviceKind::Userspace) {
             return Ok(DeviceKind::Userspace);
@@ -44,11 +44,11 @@ impl<'a> Link<'a> {
     }
 
     pub(crate) async fn set_up(&self, index: u32) -> io::Result<()> {
-        self.handle.link().set(LinkUnspec::new_with_index(index).up().build()).execute().await.map_err(to_io)
+        self.handle.link().set(LinkUnspec::new_with_ifindex(index).up().build()).execute().await.map_err(to_io)
     }
 
     async fn find(&self) -> io::Result<Option<(u32, DeviceKind)>> {
-        let link = match self.handle.link().get().match_name(self.name.to_owned()).execute().try_next().await.map_err(to_io) {
+        let link = match self.handle.link().dump().match_name(self.name.to_owned()).execute().try_next().await.map_err(to_io) {
             Ok(Some(link)) => link,
             Err(error) if Errno::from_io_error(&error) != Some(Errno::NODEV) => return Err(error),
             _ => return Ok(None),

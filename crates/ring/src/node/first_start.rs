@@ -83,7 +83,7 @@ fn network_note(plan: Option<AddressPlan>, problem: Option<String>) -> String {
         || format!("will use the range {}, unless its first node does", AddressPlan::DEFAULT_RANGES[0]),
         |plan| format!("uses the range {}", plan.range),
     );
-    let problem = problem.map(|problem| format!("\n  This node is not in the network: {problem}")).unwrap_or_default();
+    let problem = problem.map_or_default(|problem| format!("\n  This node is not in the network: {problem}"));
     format!(
         "The cluster network {range}.\n  If one of your networks overlaps it, run before you deploy: ring network enable --range \
          RANGE{problem}"

@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) fn describe() -> ExitCode {
     let authority =
         Paths::of_service().ok().and_then(|paths| super::install::authorities(&paths).ok()?.fingerprints().first().copied());
-    let authority = authority.map(|fingerprint| format!("\nauthority={fingerprint}")).unwrap_or_default();
+    let authority = authority.map_or_default(|fingerprint| format!("\nauthority={fingerprint}"));
     let text = format!("version={}\nlevel={}{authority}", env!("CARGO_PKG_VERSION"), DataFormat::CURRENT);
     ExitCode::from(u8::from(print_data(&text).is_err()))
 }

@@ -114,8 +114,7 @@ pub(super) fn restore(settings: &NodeSettings, args: &SnapshotRestore) -> ExitCo
 
 /// `ring host install restore`. It creates no join tokens, because its output goes to logs.
 pub(super) fn restore_for_service(settings: &NodeSettings, args: &SnapshotRestore) -> anyhow::Result<()> {
-    let explain =
-        |(message, hint): Failure| anyhow::anyhow!("{message}{}", hint.map(|hint| format!("; {hint}")).unwrap_or_default());
+    let explain = |(message, hint): Failure| anyhow::anyhow!("{message}{}", hint.map_or_default(|hint| format!("; {hint}")));
     let RestoreResult { summary, member, .. } = restore_snapshot(settings, args, false).map_err(explain)?;
     print_note(&format!(
         "Restored the cluster as of {}, with this host as '{}'.",

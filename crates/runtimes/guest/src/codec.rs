@@ -19,7 +19,7 @@ pub enum FrameError {
     TooLong(usize),
     /// The frame contains no valid message.
     #[error("frame contains no valid message: {0}")]
-    Malformed(postcard::Error),
+    Malformed(String),
     /// The frame contains bytes after its message.
     #[error("frame contains {0} bytes after its message")]
     Trailing(usize),
@@ -33,7 +33,8 @@ impl From<FrameError> for io::Error {
 
 /// Encodes a message as one frame.
 pub fn encode<T: Serialize>(message: &T) -> Result<Vec<u8>, FrameError> {
-    let mut frame = postcard::to_extend(message, vec![0; LENGTH_BYTES]).map_err(FrameError::Malformed)?;
+    let mut frame = vec![0; LENGTH_BYTES];
+    postcard::to_extend(message, &mut frame).map_err(|error| FrameError::Malformed(error.to_string()))?;
     let length = frame.len() - LENGTH_BYTES;
     let head = u32::try_from(length).ok().filter(|_| length <= MAX_FRAME).ok_or(FrameError::TooLong(length))?;
     frame[..LENGTH_BYTES].copy_from_slice(&head.to_le_bytes());
@@ -110,7 +111,7 @@ fn frame_length(head: [u8; LENGTH_BYTES]) -> Result<usize, FrameError> {
 }
 
 fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, FrameError> {
-    match postcard::take_from_bytes(body).map_err(FrameError::Malformed)? {
+    match postcard::take_from_bytes(body).map_err(|error| FrameError::Malformed(error.to_string()))? {
         (message, []) => Ok(message),
         (_, rest) => Err(FrameError::Trailing(rest.len())),
     }

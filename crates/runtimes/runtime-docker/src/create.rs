@@ -21,7 +21,7 @@ pub(crate) const NO_LOG: &str = "none";
 /// The container of a workload. Its image, network and volumes must exist.
 pub(crate) fn container(workload: &Workload, node: Option<NodeId>, mounts: Vec<Mount>) -> ContainerCreateBody {
     let (spec, process) = (&*workload.spec, &workload.spec.process);
-    let (has_input, has_terminal) = spec.one_off.as_ref().map(|one_off| (one_off.stdin, one_off.tty)).unwrap_or_default();
+    let (has_input, has_terminal) = spec.one_off.as_ref().map_or_default(|one_off| (one_off.stdin, one_off.tty));
     ContainerCreateBody {
         image: Some(spec.image.clone()),
         hostname: process.hostname.clone().or_else(|| workload.hostname.clone().filter(|_| spec.network != NetworkMode::Host)),
@@ -75,7 +75,7 @@ fn host_config(spec: &Specification, mounts: Vec<Mount>) -> HostConfig {
         privileged: Some(spec.config.user.privileged),
         // Only ring restarts instances, never the engine.
         restart_policy: Some(RestartPolicy { name: Some(RestartPolicyNameEnum::NO), maximum_retry_count: None }),
-        ..spec.container.as_deref().map(container_options).unwrap_or_default()
+        ..spec.container.as_deref().map_or_default(container_options)
     }
 }
 

@@ -61,7 +61,7 @@ impl DockerRuntime {
 
     async fn remove_container(&self, instance: InstanceId, options: RemoveContainerOptions) -> Result<(), RuntimeError> {
         let found = self.containers.inspect(instance).await?;
-        let networks = found.as_ref().map(network::container_networks).unwrap_or_default();
+        let networks = found.as_ref().map_or_default(network::container_networks);
         let deadline = Instant::now() + FILES_TIMEOUT;
         while let Some(id) = self.containers.id(instance).await? {
             let options = options.clone();
@@ -226,8 +226,8 @@ impl Runtime for DockerRuntime {
         let client = &self.containers.client;
         let request = client.request_within(time_limit, |docker| async move { docker.stop_container(&id, Some(options)).await });
         match request.await? {
-            Ok(()) => Ok(()),
-            Err(error) if matches!(status(&error), Some(304 | 404)) => Ok(()),
+            Ok(_) => Ok(()),
+            Err(error) if status(&error) == Some(404) => Ok(()),
             Err(error) => Err(client.error(RuntimeErrorKind::Other, &format!("cannot stop instance {instance}"), &error)),
         }
     }
@@ -242,7 +242,7 @@ impl Runtime for DockerRuntime {
 
     async fn anonymous_volumes(&self, instance: InstanceId) -> Result<AnonymousVolumes, RuntimeError> {
         let found = self.containers.inspect(instance).await?;
-        Ok(found.map(|container| anonymous::of_container(&self.containers.config, container)).unwrap_or_default())
+        Ok(found.map_or_default(|container| anonymous::of_container(&self.containers.config, container)))
     }
 
     async fn image_settings(&self, instance: InstanceId) -> Result<ring_types::ImageSettings, RuntimeError> {

@@ -140,7 +140,7 @@ impl ProbeCache {
 
     /// The data directories of the engine, if it has described itself.
     pub(crate) fn directories(&self) -> Vec<PathBuf> {
-        self.current().map(|facts| facts.directories).unwrap_or_default()
+        self.current().map_or_default(|facts| facts.directories)
     }
 
     fn current(&self) -> Option<EngineFacts> {

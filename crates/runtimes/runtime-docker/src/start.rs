@@ -82,7 +82,7 @@ async fn start_once(containers: &Containers, instance: InstanceId) -> Result<(),
     network::transition::before_start(containers, instance, &id).await?;
     let client: &Client = &containers.client;
     match client.request_within(REQUEST_TIMEOUT, |docker| async move { docker.start_container(&id, None).await }).await? {
-        Ok(()) => Ok(()),
+        Ok(_) => Ok(()),
         Err(error) if status(&error) == Some(404) && error_message(&error).contains("No such container") => Err(absent(instance)),
         Err(error) => {
             // The state in the engine shows whether the process was started.

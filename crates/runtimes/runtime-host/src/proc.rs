@@ -100,7 +100,7 @@ pub async fn wait_exit(process: ProcessId) {
 
 /// Id of the current boot. A different id means that all earlier processes are gone.
 pub fn boot_id() -> String {
-    fs::read_to_string("/proc/sys/kernel/random/boot_id").map(|id| id.trim().to_owned()).unwrap_or_default()
+    fs::read_to_string("/proc/sys/kernel/random/boot_id").map_or_default(|id| id.trim().to_owned())
 }
 
 /// All visible processes.

@@ -109,7 +109,7 @@ impl Runtime for ProcessRuntime {
     }
 
     async fn probe(&self) -> RuntimeReport {
-        let mounts = mounts::obstacle().map(|reason| format!(", no mounts ({reason})")).unwrap_or_default();
+        let mounts = mounts::obstacle().map_or_default(|reason| format!(", no mounts ({reason})"));
         let version = format!("built-in, {}{mounts}", self.shared.cgroups.describe());
         let writable = self.shared.blocking(|shared| tempfile_in(&shared.config.root)).await;
         RuntimeReport { kind: RuntimeKind::Process, version, problem: writable.err().map(|error| error.message) }

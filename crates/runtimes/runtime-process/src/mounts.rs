@@ -154,7 +154,7 @@ pub(crate) fn make_volumes(record: &Record) -> io::Result<()> {
 
 /// Moves the writable anonymous volumes of an instance to the storage, and returns their names.
 pub(crate) fn keep_volumes(storage: &Storage, instance: InstanceId, dir: &InstanceDir) -> io::Result<AnonymousVolumes> {
-    let mounts = record::read::<Record>(&dir.record())?.map(|record| record.mounts).unwrap_or_default();
+    let mounts = record::read::<Record>(&dir.record())?.map_or_default(|record| record.mounts);
     let mut volumes = AnonymousVolumes::new();
     for mount in mounts.iter().filter(|mount| !mount.read_only) {
         if let Source::Path(path) = &mount.source

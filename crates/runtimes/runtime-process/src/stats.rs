@@ -37,10 +37,10 @@ impl Shared {
         self.running(instance).await?;
         let dir = self.dir(instance);
         self.blocking(move |shared| {
-            let limits = record::read::<Record>(&dir.record())?.map(|record| record.limits).unwrap_or_default();
+            let limits = record::read::<Record>(&dir.record())?.map_or_default(|record| record.limits);
             let used = process_usage(&dir)?;
             let cgroup = shared.cgroups.of_stored(&dir);
-            let (groups, memory_kills) = cgroup.map(|cgroup| (cgroup.usage(), cgroup.memory_kills())).unwrap_or_default();
+            let (groups, memory_kills) = cgroup.map_or_default(|cgroup| (cgroup.usage(), cgroup.memory_kills()));
             let enforced = limits.memory.filter(|_| shared.cgroups.enforces(limits));
             Ok(InstanceStats {
                 at: ring_runtime::now(),

@@ -65,7 +65,7 @@ impl Shared {
             others.extend(proc::session_of(starting.shim).iter().map(|id| id.pid));
         }
         if signal == Signal::KILL {
-            others.extend(self.cgroups.of_stored(dir).map(|cgroup| cgroup.processes()).unwrap_or_default());
+            others.extend(self.cgroups.of_stored(dir).map_or_default(|cgroup| cgroup.processes()));
         }
         for pid in others.into_iter().filter_map(Pid::from_raw) {
             let _ = kill_process(pid, signal);

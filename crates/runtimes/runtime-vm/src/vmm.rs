@@ -101,5 +101,5 @@ pub(crate) async fn kill_after(process: ProcessId, time_limit: Duration) -> bool
 
 /// Returns the last lines of the VMM log for an error message.
 pub(crate) fn log_tail(dir: &InstanceDir) -> String {
-    crate::logs::console::tail(&dir.vmm_log()).map(|tail| format!("; last log output of the VMM: {tail}")).unwrap_or_default()
+    crate::logs::console::tail(&dir.vmm_log()).map_or_default(|tail| format!("; last log output of the VMM: {tail}"))
 }

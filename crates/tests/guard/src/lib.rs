@@ -7,6 +7,7 @@ mod need;
 
 use std::fmt::Display;
 use std::io::Write;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 pub use need::{DOCKER, Need};
@@ -35,6 +36,14 @@ pub fn skip(reason: impl Display) {
 pub fn not_applicable(reason: impl Display) {
     // The harness captures `eprintln!`, and has already written `test NAME ... `. A closed stderr must not fail the test.
     let _ = std::io::stderr().write_all(format!("\nSKIPPED: {reason}\n").as_bytes());
+}
+
+/// Returns the folder with the programs of the build that the current test belongs to, such as `target/debug`.
+pub fn build_folder() -> PathBuf {
+    let test = std::env::current_exe().expect("the test program has a path");
+    // cargo changes the depth of its intermediate files between releases, but its lock is always beside the programs.
+    let folder = test.ancestors().find(|folder| folder.join(".cargo-lock").exists());
+    folder.or(test.parent()).map_or_default(Path::to_owned)
 }
 
 /// Returns whether the test with this full name has a process of its own. Otherwise, it has just run the test in a new one.

@@ -134,17 +134,15 @@ impl RingCli {
     }
 }
 
-/// Returns the tested binary: `RING_BIN`, or the one in the directory of the running test.
+/// Returns the tested binary: `RING_BIN`, or the one from the build of the running test.
 pub fn binary() -> Result<PathBuf> {
     if let Some(path) = std::env::var_os("RING_BIN") {
         let path = PathBuf::from(path);
         return path.canonicalize().with_context(|| format!("cannot find RING_BIN {}", path.display()));
     }
-    let test = std::env::current_exe()?;
-    // The path of a test is target/PROFILE/deps/NAME-HASH, and that of the binary is target/PROFILE/ring.
-    let found = test.ancestors().skip(1).take(2).map(|dir| dir.join("ring")).find(|path| path.is_file());
-    match found {
-        Some(path) => Ok(path),
-        None => bail!("no `ring` binary near {}: run `cargo build`, or set RING_BIN", test.display()),
+    let path = ring_guard::build_folder().join("ring");
+    if !path.is_file() {
+        bail!("{} is missing: run `cargo build`, or set RING_BIN", path.display());
     }
+    Ok(path)
 }

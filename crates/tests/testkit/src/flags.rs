@@ -146,7 +146,7 @@ pub fn leader_in(cluster: &Value) -> Option<&str> {
 
 /// Returns the number of voters in the response of `GET /cluster`.
 pub fn voters_in(cluster: &Value) -> usize {
-    let members = cluster["members"].as_array().map(Vec::as_slice).unwrap_or_default();
+    let members = cluster["members"].as_array().map_or_default(Vec::as_slice);
     members.iter().filter(|member| member["role"] == "voter").count()
 }
 
@@ -157,7 +157,7 @@ pub fn digest_in(cluster: &Value) -> Option<(u64, &str)> {
 
 /// Returns the names of the ready nodes in the response of `GET /nodes`.
 pub fn ready_nodes(nodes: &Value) -> Vec<&str> {
-    let list = nodes.as_array().map(Vec::as_slice).unwrap_or_default();
+    let list = nodes.as_array().map_or_default(Vec::as_slice);
     let ready = list.iter().filter(|node| node.get("status").and_then(Value::as_str) == Some("ready"));
     ready.filter_map(|node| node.get("name")?.as_str()).collect()
 }

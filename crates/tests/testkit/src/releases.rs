@@ -6,8 +6,10 @@ use std::path::PathBuf;
 pub fn previous() -> Option<PathBuf> {
     let stored = include_str!("../../../../tests/previous-release");
     let commit = std::env::var("RING_PREVIOUS_RELEASE").unwrap_or_else(|_| stored.trim().to_owned());
-    let test = std::env::current_exe().unwrap_or_default();
-    let path = test.ancestors().nth(3).map(|target| target.join(format!("previous/ring-{commit}"))).filter(|path| path.is_file());
+    let path = ring_guard::build_folder()
+        .parent()
+        .map(|target| target.join(format!("previous/ring-{commit}")))
+        .filter(|path| path.is_file());
     if path.is_none() {
         ring_guard::skip("the previous release is not built: run scripts/previous");
     }

@@ -28,7 +28,7 @@ fn program(name: &str, variable: &str) -> Option<PathBuf> {
 
 /// QEMU 7.2 can run code that the other processor has just replaced. KVM does that when a guest ends, so the host would panic.
 fn require_current_qemu() -> Option<()> {
-    let output = Command::new("qemu-system-x86_64").arg("--version").output().map(|done| done.stdout).unwrap_or_default();
+    let output = Command::new("qemu-system-x86_64").arg("--version").output().map_or_default(|done| done.stdout);
     let major = String::from_utf8_lossy(&output).split([' ', '.']).find_map(|word| word.parse::<u32>().ok());
     (major >= Some(10))
         .then_some(())

@@ -51,7 +51,7 @@ pub(crate) async fn run(client: &Client, CaCommand::Rotate(args): CaCommand) -> 
     if let Some(status) = done.await? {
         return Ok(Reply::line(completion_message(&status)));
     }
-    let after = args.timeout.map(format_duration).unwrap_or_default();
+    let after = args.timeout.map_or_default(format_duration);
     Err(CliError::TimedOut(format!("the rotation is not complete after {after}: {last}")))
 }
 

@@ -48,7 +48,7 @@ fn notes(certificates: &[Certificate]) -> Vec<String> {
     }
     let mut lines = Vec::new();
     for one in certificates.iter().filter(|one| one.error.is_some() || one.next_step.is_some()) {
-        let expiry = one.not_after.map(|end| format!(", expiry {}", format_time(end))).unwrap_or_default();
+        let expiry = one.not_after.map_or_default(|end| format!(", expiry {}", format_time(end)));
         lines.extend([String::new(), format!("{} ({}{expiry})", one.host, one.status)]);
         lines.extend(one.error.iter().map(|error| format!("  last error: {error}")));
         lines.extend(one.next_step.iter().map(|step| format!("  next step: {step}")));

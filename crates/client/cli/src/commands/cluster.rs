@@ -136,7 +136,7 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<Re
         }
         ClusterCommand::Leave => {
             let status = client.cluster().await?;
-            let name = status.members.iter().find(|m| m.id == status.member).map(|m| m.name.clone()).unwrap_or_default();
+            let name = status.members.iter().find(|m| m.id == status.member).map_or_default(|m| m.name.clone());
             remove(&client, status.member, &name).await
         }
         ClusterCommand::Audit(audit_args) => {
@@ -238,7 +238,7 @@ async fn token(client: &Client, command: TokenCommand) -> Result<Reply, CliError
                 Some(node) => replacement_token(client, node, &request).await?,
                 None => client.create_join_token(&request).await?.object,
             };
-            let until = created.expires_at.map(|time| format!(", valid until {}", format_time(time))).unwrap_or_default();
+            let until = created.expires_at.map_or_default(|time| format!(", valid until {}", format_time(time)));
             let reply = Reply::line(created.token.unwrap_or_default())
                 .note(format!("join token created (id {}, role {}{until}); it is not shown again", created.id, created.role));
             let Some(command) = created.join_command else { return Ok(reply) };

@@ -100,7 +100,7 @@ pub(crate) async fn run(context: &Context, args: ContextArgs) -> Result<Reply, C
 }
 
 fn entries(context: &Context) -> Result<Vec<Entry>, CliError> {
-    let current = context.target().map(|target| target.context).unwrap_or_default();
+    let current = context.target().map_or_default(|target| target.context);
     let entry = |(name, section): (&String, &ContextSection)| {
         Ok(Entry {
             name: name.clone(),
@@ -108,7 +108,7 @@ fn entries(context: &Context) -> Result<Vec<Entry>, CliError> {
             host: section.host.clone(),
             scheme: section.api.scheme.clone(),
             port: section.api.port,
-            user: context.credential(&Target::stored(name, section))?.map(|stored| stored.username).unwrap_or_default(),
+            user: context.credential(&Target::stored(name, section))?.map_or_default(|stored| stored.username),
             namespace: section.namespace.clone(),
         })
     };

@@ -91,7 +91,7 @@ pub(crate) async fn run(client: &Client, args: Drain) -> Result<Reply, CliError>
     match done.await {
         Ok(Some(details)) => Ok(Reply::line(format!("node {name} drained")).warn(remains(&details))),
         Ok(None) => {
-            let after = args.timeout.map(format_duration).unwrap_or_default();
+            let after = args.timeout.map_or_default(format_duration);
             Err(CliError::TimedOut(format!("node {name} is not drained after {after}: {last}")))
         }
         Err(CliError::Interrupted) => {
@@ -142,7 +142,7 @@ fn remains(details: &NodeDetails) -> Vec<String> {
 /// The commands that let the users of this data start without it.
 pub(super) fn empty_start_commands(data: &[NodeData]) -> BTreeSet<String> {
     let commands = data.iter().flat_map(|data| {
-        let slot = data.slot.map(|slot| format!(" --slot {slot}")).unwrap_or_default();
+        let slot = data.slot.map_or_default(|slot| format!(" --slot {slot}"));
         data.deployments.iter().map(move |name| format!("ring start {name} -n {} --empty{slot}", data.namespace))
     });
     commands.collect()

@@ -122,7 +122,7 @@ impl JobOutput {
     }
 
     pub(crate) fn print(&mut self, (name, piece): &LabelledItem, display: &ProgressDisplay) -> Result<(), CliError> {
-        let label = name.as_ref().map(|name| format!("{name} | ")).unwrap_or_default();
+        let label = name.as_ref().map_or_default(|name| format!("{name} | "));
         let printed = display.suspend(|| match piece {
             OutputItem::Data(stream, bytes) => {
                 // Progress rows would overwrite an incomplete line on a terminal, and other jobs would continue it.

@@ -79,7 +79,7 @@ pub(crate) async fn login(context: &Context, args: LoginArgs) -> Result<Reply, C
     // Most rules for people lack `cluster:read`, and their printed command already names all control nodes.
     store_token(context, &target, &reply, has_role).await?;
     let username = &reply.user.username;
-    let until = reply.expires_at.map(|time| format!(" until {}", crate::time::format_time(time))).unwrap_or_default();
+    let until = reply.expires_at.map_or_default(|time| format!(" until {}", crate::time::format_time(time)));
     let role = if args.browser.trust.is_none() { format!(" ({})", reply.user.role) } else { String::new() };
     Ok(Reply::default().note(format!("logged in as '{username}'{role} at {}{until}", target.hosts)))
 }

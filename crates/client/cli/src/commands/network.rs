@@ -84,7 +84,7 @@ async fn change(client: &Client, scope: Scope, settings: &ConfigureNetwork) -> R
     if let Some(name) = &namespace {
         client.set_namespace_network(name, settings.enabled).await?;
     }
-    let target = namespace.as_ref().map(|name| format!(" for namespace {name}")).unwrap_or_default();
+    let target = namespace.as_ref().map_or_default(|name| format!(" for namespace {name}"));
     if !settings.enabled {
         let note = "running instances keep their addresses; to replace them: ring deployment restart NAME";
         return Ok(Reply::line(format!("cluster network disabled{target}")).note(note));

@@ -141,7 +141,7 @@ fn config_lines(config: &PlannedConfig, style: DiffStyle, lines: &mut Vec<String
 }
 
 fn deployment_lines(one: &PlannedDeployment, style: DiffStyle, lines: &mut Vec<String>) {
-    let strategy = describe_strategy(one).map(|text| format!(": {text}")).unwrap_or_default();
+    let strategy = describe_strategy(one).map_or_default(|text| format!(": {text}"));
     let title = format!("{} {}/{} {}{strategy}", one.kind, one.namespace, one.name, one.outcome);
     lines.push(style.title(one.outcome, &title));
     one.changes.iter().for_each(|change| field_lines(change, style, lines));

@@ -60,7 +60,7 @@ pub(crate) async fn run(client: &Client, args: Rebalance) -> Result<Reply, CliEr
     match wait(client, args.timeout, moves.len()).await {
         Ok(Some(())) => Ok(result_reply(determine_results(client, moves).await?, format)),
         Ok(None) => {
-            let after = args.timeout.map(format_duration).unwrap_or_default();
+            let after = args.timeout.map_or_default(format_duration);
             let left = client.moves_under_way().await?.len();
             Err(CliError::TimedOut(format!("{} not complete after {after}", count_migrations(left))))
         }

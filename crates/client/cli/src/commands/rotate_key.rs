@@ -48,7 +48,7 @@ pub(crate) async fn run(context: &Context, args: RotateKey) -> Result<Reply, Cli
     if let Some(rotation) = done.await? {
         return Ok(status_reply(&rotation));
     }
-    let after = args.timeout.map(format_duration).unwrap_or_default();
+    let after = args.timeout.map_or_default(format_duration);
     Err(CliError::TimedOut(format!("some values still have an older key after {after}; the rotation continues")))
 }
 
@@ -65,7 +65,7 @@ fn status_reply(rotation: &KeyRotation) -> Reply {
 }
 
 fn creation_time(rotation: &KeyRotation) -> String {
-    rotation.created_at.map(|at| format!(" (created {})", format_time(at))).unwrap_or_default()
+    rotation.created_at.map_or_default(|at| format!(" (created {})", format_time(at)))
 }
 
 fn values(count: u64) -> String {

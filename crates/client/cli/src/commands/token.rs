@@ -129,7 +129,7 @@ fn host_access_warning(scopes: &[String], known: &[Namespace]) -> Option<String>
 
 /// Returns the token as the only data, with its properties in a message.
 fn token_reply(token: Token, done: &str) -> Reply {
-    let until = token.expires_at.map(|time| format!(", valid until {}", crate::time::format_time(time))).unwrap_or_default();
+    let until = token.expires_at.map_or_default(|time| format!(", valid until {}", crate::time::format_time(time)));
     let message = format!("token '{}' {done} (id {}{until}); it is not shown again", token.name, token.id);
     Reply::line(token.token.unwrap_or_default()).note(message)
 }

@@ -145,10 +145,8 @@ pub(super) fn report(transfer: &Transfer) -> Result<(), CliError> {
         TransferKind::Restore => format!("{subject} restored on {to} from backup {backup}"),
     };
     let until_end = |start| format_duration(transfer.ended_at.unwrap_or(start).since(start));
-    let downtime = transfer
-        .stopped_at
-        .map(|stop| format!(", downtime {} plus the start of the service", until_end(stop)))
-        .unwrap_or_default();
+    let downtime =
+        transfer.stopped_at.map_or_default(|stop| format!(", downtime {} plus the start of the service", until_end(stop)));
     let is_adopted = *kind == TransferKind::Restore && transfer.backup.is_none();
     let size = if is_adopted { String::new() } else { format!("{} ", format_size(transfer.bytes)) };
     print_data(&format!("{result} ({size}in {}{downtime})", until_end(transfer.created_at)))?;

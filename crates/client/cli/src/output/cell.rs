@@ -81,7 +81,7 @@ impl Cell {
     pub(crate) fn time(time: impl Into<Option<Timestamp>>) -> Self {
         let time = time.into();
         let truncate = time.map_or(Truncate::Never, Truncate::Age);
-        Self { truncate, ..Self::from(time.map(format_time).unwrap_or_default()) }
+        Self { truncate, ..Self::from(time.map_or_default(format_time)) }
     }
 
     /// A text whose beginning is most important.

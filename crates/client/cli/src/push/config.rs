@@ -32,7 +32,7 @@ struct RootFs {
 impl Config {
     pub(crate) fn parse(bytes: Vec<u8>) -> serde_json::Result<Self> {
         let Fields { os, architecture, variant, rootfs } = serde_json::from_slice(&bytes)?;
-        let variant = variant.filter(|name| !name.is_empty()).map(|name| format!("/{name}")).unwrap_or_default();
+        let variant = variant.filter(|name| !name.is_empty()).map_or_default(|name| format!("/{name}"));
         let platform = format!("{os}/{architecture}{variant}");
         Ok(Self { digest: blob_of(&bytes).digest, bytes, platform, layers: rootfs.diff_ids.unwrap_or_default() })
     }

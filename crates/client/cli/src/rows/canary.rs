@@ -9,7 +9,7 @@ use crate::time::format_time;
 /// The step of a canary: `is observed until 2026-04-12 13:25:00 with 10% of the clients`.
 pub(crate) fn canary_step(canary: &Canary) -> String {
     let clients = format!("with {}% of the clients", canary.weight);
-    let until = canary.until.map(|time| format!(" until {}", format_time(time))).unwrap_or_default();
+    let until = canary.until.map_or_default(|time| format!(" until {}", format_time(time)));
     let step = match canary.phase {
         CanaryPhase::Starting => format!("starts, {} of {} ready", canary.canary.ready, canary.canary.replicas),
         CanaryPhase::Observing => format!("is observed{until} {clients}"),

@@ -87,7 +87,7 @@ impl Row for NodeRow {
             format!("{}/{}", node.reserved.cpu, node.capacity.cpu).into(),
             format!("{}/{}", format_bytes(node.reserved.memory.0), format_bytes(node.capacity.memory.0)).into(),
             free_disk(&self.disks),
-            node.gpus.map(|gpus| format!("{}/{}", gpus.reserved, gpus.total)).unwrap_or_default().into(),
+            node.gpus.map_or_default(|gpus| format!("{}/{}", gpus.reserved, gpus.total)).into(),
             node.instances.to_string().into(),
             Cell::keep_start(labels.collect::<Vec<_>>().join(",")),
             node.address.as_str().into(),
@@ -113,7 +113,7 @@ impl Row for Member {
     ];
 
     fn cells(&self) -> Vec<Cell> {
-        let number = |n: Option<u64>| n.map(|n| n.to_string()).unwrap_or_default();
+        let number = |n: Option<u64>| n.map_or_default(|n| n.to_string());
         vec![
             Cell::id(self.id),
             self.name.as_str().into(),

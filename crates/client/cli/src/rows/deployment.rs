@@ -64,7 +64,7 @@ pub(crate) fn deployment_summary(deployment: &Deployment, canary: Option<&Canary
         ("restarts", if deployment.restart_count > 0 { deployment.restart_count.to_string() } else { String::new() }),
         ("image", short_image(&deployment.image).to_owned()),
         ("release", deployment.release.clone().unwrap_or_default()),
-        ("canary", canary.map(canary_summary).unwrap_or_default()),
+        ("canary", canary.map_or_default(canary_summary)),
     ];
     facts
         .iter()
@@ -220,7 +220,7 @@ impl Row for DeploymentEvent {
             self.level.as_str().into(),
             self.kind.as_str().into(),
             self.node.as_deref().unwrap_or_default().into(),
-            self.instance.map(short_id).unwrap_or_default().into(),
+            self.instance.map_or_default(short_id).into(),
             Cell::keep_start(self.message.as_str()),
         ]
     }
@@ -243,7 +243,7 @@ impl Row for HealthCheckResult {
         vec![
             self.node.as_str().into(),
             short_id(self.instance).into(),
-            self.check.map(|check| check.to_string()).unwrap_or_default().into(),
+            self.check.map_or_default(|check| check.to_string()).into(),
             self.check_type.as_deref().unwrap_or_default().into(),
             Cell::status(self.status.as_str()),
             Cell::time(self.started_at),

@@ -74,7 +74,7 @@ impl Row for ListedRoute {
             route.deployment.as_str().into(),
             Cell::keep_start(route.redirect.clone().or(port).unwrap_or_default()),
             route.tls.as_deref().unwrap_or_default().into(),
-            route.port.map(|_| route.ready.to_string()).unwrap_or_default().into(),
+            route.port.map_or_default(|_| route.ready.to_string()).into(),
             self.rules.join(",").into(),
             route.source.as_str().into(),
             Cell::keep_start(route.problem.as_deref().unwrap_or_default()),
@@ -130,11 +130,11 @@ impl Row for Certificate {
             self.namespace.as_str().into(),
             self.source.as_str().into(),
             Cell::status(self.status.as_str()),
-            self.not_after.map(date_and_distance).unwrap_or_default().into(),
+            self.not_after.map_or_default(date_and_distance).into(),
             Cell::keep_start(others.join(",")),
             self.secret.as_deref().unwrap_or_default().into(),
             Cell::keep_start(self.issuer.as_deref().unwrap_or_default()),
-            self.renew_at.or(self.retry_at).map(date_and_distance).unwrap_or_default().into(),
+            self.renew_at.or(self.retry_at).map_or_default(date_and_distance).into(),
             Cell::keep_start(self.error.as_deref().unwrap_or_default()),
         ]
     }

@@ -41,7 +41,7 @@ impl Row for InstanceRow<'_> {
             deployment.full_name().into(),
             instance.map_or_else(|| status(deployment), |instance| instance_status(deployment, instance)),
             ready(deployment, instance).into(),
-            instance.map(|instance| short_id(instance.id)).unwrap_or_default().into(),
+            instance.map_or_default(|instance| short_id(instance.id)).into(),
             instance.and_then(|instance| instance.node.as_deref()).unwrap_or_default().into(),
             Cell::time(instance.and_then(|instance| instance.started_at)),
             Cell::keep_end(short_image(&deployment.image)),
@@ -95,7 +95,7 @@ pub(crate) fn exit_text(exit: &ExitStatus) -> String {
 
 /// The failing health checks of the instance, else the reason for the status of the deployment. Also its index and GPUs.
 fn message(deployment: &Deployment, instance: Option<&Instance>) -> String {
-    let checks = instance.map(|instance| instance.failing_checks.as_slice()).unwrap_or_default();
+    let checks = instance.map_or_default(|instance| instance.failing_checks.as_slice());
     let failing: Vec<_> = checks.iter().map(|check| format!("{} check fails: {}", check.check_type, check.message)).collect();
     let reason = if failing.is_empty() { reason_and_conditions(deployment) } else { failing.join("; ") };
     let index = instance.filter(|_| deployment.indexes.is_some()).map(|instance| format!("index {}", instance.slot));

@@ -24,15 +24,15 @@ impl Row for Schedule {
 
     fn cells(&self) -> Vec<Cell> {
         let (now, last) = (now(), self.runs.first());
-        let next = self.next_run_at.map(|time| format!("in {}", format_age(time, now))).unwrap_or_default();
+        let next = self.next_run_at.map_or_default(|time| format!("in {}", format_age(time, now)));
         vec![
             self.full_name().into(),
             Cell::keep_start(self.cron.as_str()),
             self.timezone.as_str().into(),
             self.overlap.as_str().into(),
             if self.suspended { Cell::status("suspended") } else { next.into() },
-            self.next_run_at.map(format_time).unwrap_or_default().into(),
-            last.map(|run| format!("{} ago", format_age(now, run.scheduled_at))).unwrap_or_default().into(),
+            self.next_run_at.map_or_default(format_time).into(),
+            last.map_or_default(|run| format!("{} ago", format_age(now, run.scheduled_at))).into(),
             last.map_or_else(|| "".into(), result),
         ]
     }
@@ -78,10 +78,10 @@ impl Row for JobIndex {
             self.index.to_string().into(),
             Cell::status(self.status.as_str()),
             self.attempts.to_string().into(),
-            exit.map(|exit| exit.reason.as_deref().map_or_else(|| exit_text(exit), in_words)).unwrap_or_default().into(),
-            duration.map(format_duration).unwrap_or_default().into(),
+            exit.map_or_default(|exit| exit.reason.as_deref().map_or_else(|| exit_text(exit), in_words)).into(),
+            duration.map_or_default(format_duration).into(),
             self.node.as_deref().unwrap_or_default().into(),
-            self.instance_id.map(short_id).unwrap_or_default().into(),
+            self.instance_id.map_or_default(short_id).into(),
         ]
     }
 

@@ -22,19 +22,19 @@ impl Row for InstanceMetrics {
 
     fn cells(&self) -> Vec<Cell> {
         let usage = self.usage.as_ref();
-        let bytes = |amount: Option<u64>| -> Cell { amount.map(format_bytes).unwrap_or_default().into() };
+        let bytes = |amount: Option<u64>| -> Cell { amount.map_or_default(format_bytes).into() };
         vec![
             self.instance.to_string().into(),
             self.node.as_str().into(),
             self.slot.to_string().into(),
-            usage.map(|usage| format!("{}m", usage.cpu_millis)).unwrap_or_default().into(),
+            usage.map_or_default(|usage| format!("{}m", usage.cpu_millis)).into(),
             bytes(usage.map(|usage| usage.memory_bytes)),
             bytes(usage.and_then(|usage| usage.memory_limit_bytes)),
             bytes(usage.and_then(|usage| usage.network_received_bytes)),
             bytes(usage.and_then(|usage| usage.network_sent_bytes)),
             bytes(usage.and_then(|usage| usage.block_read_bytes)),
             bytes(usage.and_then(|usage| usage.block_written_bytes)),
-            usage.and_then(|usage| usage.processes).map(|count| count.to_string()).unwrap_or_default().into(),
+            usage.and_then(|usage| usage.processes).map_or_default(|count| count.to_string()).into(),
         ]
     }
 }

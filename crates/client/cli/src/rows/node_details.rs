@@ -44,7 +44,7 @@ impl NodeView {
             ("status", status_lines(node)),
             ("problems", details.problems.iter().flat_map(problem_lines).collect()),
             ("schedulable", vec![if node.schedulable { "yes" } else { "no" }.to_owned()]),
-            ("drain", node.drain.map(drain_lines).unwrap_or_default()),
+            ("drain", node.drain.map_or_default(drain_lines)),
             ("ingress", node.ingress.then(|| "yes".to_owned()).into_iter().collect()),
             ("control node", details.control_node.iter().cloned().collect()),
             ("labels", node.labels.iter().map(|(key, value)| format!("{key}={value}")).collect()),
@@ -60,8 +60,8 @@ impl NodeView {
             ("platform", vec![node.platform.clone()]),
             ("agent", vec![node.agent_version.clone()]),
             ("joined", node.created_at.map(format_time).into_iter().collect()),
-            ("network", node.network.as_ref().map(network_lines).unwrap_or_default()),
-            ("tunnels", self.tunnels.as_ref().map(tunnel_lines).unwrap_or_default()),
+            ("network", node.network.as_ref().map_or_default(network_lines)),
+            ("tunnels", self.tunnels.as_ref().map_or_default(tunnel_lines)),
         ]
     }
 }
@@ -84,7 +84,7 @@ fn listed(parts: impl IntoIterator<Item = Option<String>>) -> String {
 }
 
 fn since(time: Option<Timestamp>) -> String {
-    time.map(|time| format!(" since {}", format_time(time))).unwrap_or_default()
+    time.map_or_default(|time| format!(" since {}", format_time(time)))
 }
 
 fn status_lines(node: &Node) -> Vec<String> {
@@ -114,7 +114,7 @@ fn disk_line(disk: &NodeDisk) -> String {
 
 fn runtime_line(runtime: &RuntimeReport) -> String {
     let name = format!("{} {}", runtime.kind, runtime.version);
-    let problem = runtime.problem.as_ref().map(|problem| format!(": not available: {problem}")).unwrap_or_default();
+    let problem = runtime.problem.as_ref().map_or_default(|problem| format!(": not available: {problem}"));
     format!("{}{problem}", name.trim_end())
 }
 
@@ -143,7 +143,7 @@ fn peer_lines(peer: &TunnelPeer) -> String {
         peer.round_trip.map(|time| format!("round trip {}", format_duration(time))),
         Some(format!("{} received, {} sent", format_bytes(peer.received), format_bytes(peer.sent))),
     ]);
-    let problem = peer.problem.as_ref().map(|problem| format!("\n  {problem}")).unwrap_or_default();
+    let problem = peer.problem.as_ref().map_or_default(|problem| format!("\n  {problem}"));
     format!("{}: {facts}{problem}", peer.name)
 }
 

@@ -29,7 +29,7 @@ fn problem(problem: &OpenProblem) -> String {
 
 /// The message with its node and its repetitions.
 pub(crate) fn event_text(event: &TimelineEvent) -> String {
-    let node = event.node.as_ref().map(|node| format!(" [{node}]")).unwrap_or_default();
+    let node = event.node.as_ref().map_or_default(|node| format!(" [{node}]"));
     let times =
         if event.count > 1 { format!(", {} times until {}", event.count, format_time(event.last_at)) } else { String::new() };
     format!("{}{node}{times}", printable(&event.message))

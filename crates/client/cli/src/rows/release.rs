@@ -32,7 +32,7 @@ impl Row for Release {
             self.name.as_str().into(),
             self.number.to_string().into(),
             Cell::status(self.status.as_str()),
-            self.rollback_to.map(|number| number.to_string()).unwrap_or_default().into(),
+            self.rollback_to.map_or_default(|number| number.to_string()).into(),
             Cell::time(self.created_at),
             Cell::time(self.ended_at),
             self.author.as_str().into(),

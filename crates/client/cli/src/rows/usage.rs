@@ -33,7 +33,7 @@ impl Row for UsageRow<'_> {
     fn cells(&self) -> Vec<Cell> {
         let (series, point) = (self.series, self.step.unwrap_or(&self.series.total));
         let cores = |millis: u64| format!("{:.2}", millis as f64 / 1000.0);
-        let limit = point.memory_limit_bytes.map(|limit| format!("/{}", format_bytes(limit))).unwrap_or_default();
+        let limit = point.memory_limit_bytes.map_or_default(|limit| format!("/{}", format_bytes(limit)));
         let has_requests = point.requests > 0;
         let texts = [
             Some(

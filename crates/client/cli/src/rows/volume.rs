@@ -39,7 +39,7 @@ pub(crate) fn volume_problems(status: &VolumeStatus) -> Vec<String> {
 
 impl VolumeRow {
     pub(crate) fn new(volume: Volume, status: Option<VolumeStatus>) -> Self {
-        let problems = status.as_ref().map(volume_problems).unwrap_or_default();
+        let problems = status.as_ref().map_or_default(volume_problems);
         let VolumeStatus { size_bytes, lost, outdated, backup, transfer, .. } = status.unwrap_or_default();
         Self { volume, size_bytes, lost, outdated, backup, transfer, problems }
     }
@@ -89,9 +89,9 @@ impl Row for VolumeRow {
             volume.used_by.join(",").into(),
             Cell::time(volume.updated_at),
             labels.join(",").into(),
-            self.size_bytes.map(format_bytes).unwrap_or_default().into(),
+            self.size_bytes.map_or_default(format_bytes).into(),
             Cell::time(self.backup.as_ref().and_then(|backup| backup.last_success_at)),
-            self.transfer.as_ref().map(|transfer| format!("{} ({})", transfer.kind, transfer.phase)).unwrap_or_default().into(),
+            self.transfer.as_ref().map_or_default(|transfer| format!("{} ({})", transfer.kind, transfer.phase)).into(),
             self.problem(),
         ]
     }

@@ -44,7 +44,7 @@ pub(crate) struct State {
 impl State {
     pub(crate) fn layers(&self, image: &str) -> Vec<String> {
         let parse = |bytes: &Vec<u8>| serde_json::from_slice::<Value>(bytes).unwrap()["rootfs"]["diff_ids"].take();
-        self.blobs.get(image).map(|config| serde_json::from_value(parse(config)).unwrap()).unwrap_or_default()
+        self.blobs.get(image).map_or_default(|config| serde_json::from_value(parse(config)).unwrap())
     }
 
     fn missing(&self, mut digests: Vec<String>) -> Vec<BlobUpload> {

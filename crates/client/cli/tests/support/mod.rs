@@ -182,8 +182,7 @@ pub(crate) fn finish(mut command: Command) -> Ran {
     }
 }
 
-/// The example `client` of this package. Cargo builds it in a directory next to the tests.
+/// The example `client` of this package.
 fn program() -> PathBuf {
-    let test = std::env::current_exe().unwrap();
-    test.ancestors().nth(2).unwrap().join("examples/client")
+    ring_guard::build_folder().join("examples/client")
 }

@@ -162,7 +162,7 @@ impl<'a> InstanceView<'a> {
 
 /// Returns all instances of a deployment by slot, with the oldest first.
 pub(crate) fn instances(state: &State, deployment: ring_types::DeploymentId) -> Vec<InstanceView<'_>> {
-    state.deployment(deployment).map(|d| sorted(&d.spec, state.instances_of(deployment))).unwrap_or_default()
+    state.deployment(deployment).map_or_default(|d| sorted(&d.spec, state.instances_of(deployment)))
 }
 
 /// As [`instances`], but without the ended indexes of a parallel job. So the cost of a plan does not grow with their number.

@@ -58,7 +58,7 @@ fn blocked_status(stop: Option<&NotCreated>, noted: Option<&PlacementFailure>) -
         Some(NotCreated::Blocked(Blocker::Reference(missing))) => Some(DerivedStatus::lacks(missing)),
         Some(NotCreated::Blocked(Blocker::Placement(refused))) if refused.too_large => {
             // The job starts when a larger node joins. So this status must not be final.
-            let message = noted.map(messages::too_large).unwrap_or_default();
+            let message = noted.map_or_default(messages::too_large);
             Some(
                 DerivedStatus::with_reason(DeploymentStatus::Pending, Reason::InsufficientResources, message)
                     .with_finding(Finding::needs_user(Cause::TooLarge)),
@@ -81,7 +81,7 @@ fn previous_attempt<'v, 'a>(planner: &'v DeploymentPlanner<'a, '_>, attempt: u32
 
 fn running_status(planner: &DeploymentPlanner<'_, '_>, main: &InstanceView<'_>) -> DerivedStatus {
     if main.stop_cause == Some(StopCause::TimedOut) {
-        let message = planner.deployment.spec.timeout.map(messages::stopping_after_timeout).unwrap_or_default();
+        let message = planner.deployment.spec.timeout.map_or_default(messages::stopping_after_timeout);
         return DerivedStatus::with_reason(DeploymentStatus::Running, Reason::Timeout, message);
     }
     let Some(before) = previous_attempt(planner, main.attempt) else {
@@ -139,7 +139,7 @@ pub(super) fn describe_end(planner: &DeploymentPlanner<'_, '_>, view: &InstanceV
     let (reason, description) = match (view.exit(), attempt_outcome(planner, view)) {
         (None, _) => (Reason::Unknown, "its node removed it without reporting an exit status".to_owned()),
         (Some(exit), Some(AttemptOutcome::TimedOut)) => {
-            (Reason::Timeout, spec.timeout.map(|timeout| messages::timed_out(timeout, &exit.outcome)).unwrap_or_default())
+            (Reason::Timeout, spec.timeout.map_or_default(|timeout| messages::timed_out(timeout, &exit.outcome)))
         }
         (Some(exit), Some(AttemptOutcome::Failed)) if let Some(cause) = stop_by_host(view) => {
             (cause.into(), messages::describe_interrupted(&exit.outcome, Some(cause)))

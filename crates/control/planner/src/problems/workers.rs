@@ -162,7 +162,7 @@ impl Facts<'_> {
 
     fn describe_crashes(&self) -> Option<String> {
         let last = self.crashes.last()?;
-        let node = last.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
+        let node = last.node.as_ref().map_or_default(|node| format!(" on {node}"));
         let times = if last.count > 1 { format!(", {} times", last.count) } else { String::new() };
         Some(format!("{}{node}{times}", last.message))
     }

@@ -390,7 +390,7 @@ impl RolloutEnd {
         let deadline = deployment.rollout_deadline();
         let active =
             matches!(deployment.status, DeploymentStatus::Pending | DeploymentStatus::Creating | DeploymentStatus::Running);
-        let detail = Some(deployment.message.as_str()).filter(|_| !active || deployment.reason != Some(Reason::RollingOut));
+        let detail = (!active || deployment.reason != Some(Reason::RollingOut)).then_some(deployment.message.as_str());
         let old = messages::old_version(state, deployment);
         let message =
             messages::rollout_overdue(progress.ready, deployment.phase_replicas(), deadline, detail.unwrap_or_default(), &old);

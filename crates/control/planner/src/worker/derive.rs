@@ -108,7 +108,7 @@ fn base_status(planner: &DeploymentPlanner<'_, '_>, findings: &Findings, noted: 
     let live = slots.iter().any(|slot| slot.live().is_some());
     match &findings.blocker {
         Some(Blocker::Placement(refused)) if refused.too_large && !live => {
-            let message = noted.map(messages::too_large).unwrap_or_default();
+            let message = noted.map_or_default(messages::too_large);
             return DerivedStatus::with_reason(DeploymentStatus::InsufficientResources, Reason::InsufficientResources, message)
                 .with_finding(Finding::failed(Cause::TooLarge));
         }

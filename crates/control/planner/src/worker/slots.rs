@@ -106,7 +106,7 @@ pub(super) fn remove_surplus(planner: &mut DeploymentPlanner<'_, '_>, cause: Sto
         used.reverse();
     } else if surplus > 0 {
         let child = planner.state.child_of(planner.deployment).filter(|child| !child.keeps_parent());
-        let replaced = child.map(|child| ready_slots(planner.state, child, planner.when())).unwrap_or_default();
+        let replaced = child.map_or_default(|child| ready_slots(planner.state, child, planner.when()));
         used.sort_by_cached_key(|slot| (removal_rank(planner, slot), !replaced.contains(&slot.number), Reverse(slot.number)));
     }
     let dead_beyond = |slot: &&&Slot| slot.state == SlotState::Ended && slot.number >= limit;

@@ -47,7 +47,7 @@ impl RequestInfo {
     /// The caller, address and action of the request.
     pub(crate) fn note(&self, served_by: &str) -> AuditContext {
         let note = AuditContext {
-            address: self.from.map(|from| from.ip().to_canonical().to_string()).unwrap_or_default(),
+            address: self.from.map_or_default(|from| from.ip().to_canonical().to_string()),
             action: action_name(&self.method, self.route.as_ref().map_or("", MatchedPath::as_str)),
             ..AuditContext::for_system("", "", served_by)
         };

@@ -68,7 +68,7 @@ fn text(value: &Value) -> String {
 
 fn capital(word: &str) -> String {
     let mut letters = word.chars();
-    letters.next().map(|first| first.to_uppercase().chain(letters).collect()).unwrap_or_default()
+    letters.next().map_or_default(|first| first.to_uppercase().chain(letters).collect())
 }
 
 fn operation(method: &str, path: &str, operation: &Value) -> String {

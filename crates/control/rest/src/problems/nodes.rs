@@ -49,7 +49,7 @@ fn affected_workers(state: &State, node: &Node, runtime: Option<&str>) -> Option
 }
 
 fn down(state: &State, node: &Node) -> Symptom {
-    let workers = affected_workers(state, node, None).map(|named| format!("; {named}")).unwrap_or_default();
+    let workers = affected_workers(state, node, None).map_or_default(|named| format!("; {named}"));
     let cause = format!("its agent sends no heartbeats{workers}");
     let (summary, next) = (format!("is {}", node.status), format!("ring node inspect {}", node.name));
     let since = Some(node.unreachable_since().unwrap_or(node.status_since));
@@ -73,6 +73,6 @@ fn fault(state: &State, node: &Node, problem: NodeProblem) -> Symptom {
         .filter(|_| kind == ProblemKind::RuntimeDown)
         .and_then(|runtime| affected_workers(state, node, Some(runtime)));
     // A long cause loses its end.
-    let cause = workers.map(|named| format!("{named}; ")).unwrap_or_default() + &problem.message;
+    let cause = workers.map_or_default(|named| format!("{named}; ")) + &problem.message;
     Symptom { part, since, ..Symptom::new(kind, subject(node), problem.summary, cause, problem.next_step) }
 }

@@ -210,7 +210,7 @@ fn not_running(state: &State, deployment: &Deployment, also: Option<String>) -> 
         other.id != deployment.id && state.instances_of(other.id).any(|one| one.state == InstanceState::Running)
     };
     let other = state.deployments_named(namespace, name).find(runs);
-    let other = other.map(|other| format!("; another version runs, which its id {} selects", other.id)).unwrap_or_default();
+    let other = other.map_or_default(|other| format!("; another version runs, which its id {} selects", other.id));
     let detail = format!("deployment '{namespace}/{name}' has no running instance{}{other}", also.unwrap_or_default());
     ApiError::new(ErrorCode::InstanceNotRunning, detail)
 }

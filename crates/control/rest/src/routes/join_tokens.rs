@@ -72,7 +72,7 @@ async fn create_join_token(
         Command::CreateJoinToken(JoinToken { replaces, ..text.record(replaces.map(|_| 1).or(body.uses), body.expires_in) });
     let (done, state) = app.commit_and_read(&request, command).await?;
     let created = state.join_token(text.id).ok_or_else(|| ApiError::not_found(ErrorCode::JoinTokenNotFound, text.id))?;
-    let option = replace.map(|node| format!(" --replace {node}")).unwrap_or_default();
+    let option = replace.map_or_default(|node| format!(" --replace {node}"));
     let object = model::JoinToken {
         join_command: Some(text.join_command(&control_addresses(&state)) + &option),
         token: Some(text.to_string()),

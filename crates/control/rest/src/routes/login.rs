@@ -45,7 +45,7 @@ pub(super) async fn log_in(app: &App, from: SocketAddr, request: &RequestContext
     let hash = user.as_ref().map(|u| u.password_hash.clone());
     let right = check_password(app, from, &body.username, hash, body.password).await?;
     // Unknown user names are not recorded, because people sometimes type their password there.
-    let known = user.as_ref().map(|user| user.username.to_string()).unwrap_or_default();
+    let known = user.as_ref().map_or_default(|user| user.username.to_string());
     let user = user.filter(|_| right).ok_or_else(|| wrong_login(known))?;
     let note = AuditContext { user: user.username.to_string(), user_id: Some(user.id), ..AuditContext::clone(&request.1) };
     create_session(app, &user, note).await

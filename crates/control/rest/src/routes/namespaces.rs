@@ -42,7 +42,7 @@ async fn list_namespaces(Shared(app): Shared<App>, caller: Caller, view: StateVi
 /// A namespace in the form of the API, with the security level for callers who are no administrators.
 fn namespace_view(app: &App, state: &State, contents: &view::NamespaceCounts<'_>, namespace: &Namespace) -> model::Namespace {
     let level = app.security.level(state, &namespace.name, Clearance::Ordinary);
-    let kept = Some(level).filter(|_| namespace.keeps_host_access && app.security.default_level.is_none());
+    let kept = (namespace.keeps_host_access && app.security.default_level.is_none()).then_some(level);
     model::Namespace {
         security: namespace.security.or(kept),
         effective_security: Some(level),
@@ -197,7 +197,7 @@ async fn prune_namespace(
         Reply::Deleted(deleted) => {
             // A deleted deployment can already be missing in the new state, and a new one is missing in the old state.
             let found = |id: &DeploymentId| after.deployment(*id).or_else(|| before.deployment(*id));
-            let names = deleted.iter().map(|id| found(id).map(|d| d.spec.name.to_string()).unwrap_or_default());
+            let names = deleted.iter().map(|id| found(id).map_or_default(|d| d.spec.name.to_string()));
             Ok(Json(PruneReply { names: names.collect(), deleted, revision: done.revision.0 }))
         }
         other => Err(ApiError::internal(format!("unexpected reply to a prune command: {other:?}"))),

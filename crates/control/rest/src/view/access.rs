@@ -41,7 +41,7 @@ pub(crate) fn token(state: &State, token: &ApiToken) -> model::Token {
         token: None,
         scopes: token.scopes.clone(),
         namespaces: token.namespaces.iter().map(ToString::to_string).collect(),
-        user: state.user(token.user).map(|u| u.username.to_string()).unwrap_or_default(),
+        user: state.user(token.user).map_or_default(|u| u.username.to_string()),
         created_at: Some(token.created_at),
         expires_at: token.expires_at,
         last_used_at: token.last_used_at,

@@ -69,7 +69,7 @@ fn from_secret(host: &TlsHost, secret: &str, info: Result<CertificateInfo, Strin
         issuer: info.as_ref().map(|info| info.issuer.clone()),
         not_before: info.as_ref().map(|info| info.not_before),
         not_after,
-        names: info.map(|info| info.names).unwrap_or_default(),
+        names: info.map_or_default(|info| info.names),
         error,
         next_step: needs_replacement.then(|| replace_certificate_step(&host.namespace, secret)),
         ..Certificate::default()

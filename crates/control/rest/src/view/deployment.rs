@@ -168,7 +168,7 @@ fn instance(state: &State, deployment: &Deployment, instance: &Instance) -> mode
 /// Only running instances have failing checks. Ended instances have an exit status instead.
 fn failing(deployment: &Deployment, instance: &Instance) -> Vec<model::FailingCheck> {
     let health = instance.health.as_deref().filter(|_| instance.state == InstanceState::Running);
-    let failing = health.map(|health| health.failing.as_slice()).unwrap_or_default();
+    let failing = health.map_or_default(|health| health.failing.as_slice());
     failing.iter().map(|failing| failing_check(deployment, failing)).collect()
 }
 

@@ -36,7 +36,7 @@ fn compare(path: &str, from: &Value, to: &Value, found: &mut Vec<FieldChange>) {
 }
 
 fn maps(path: &str, from: &Value, to: &Value, found: &mut Vec<FieldChange>) {
-    let keys = |value: &Value| value.as_object().map(|map| map.keys().cloned().collect::<Vec<_>>()).unwrap_or_default();
+    let keys = |value: &Value| value.as_object().map_or_default(|map| map.keys().cloned().collect::<Vec<_>>());
     let all: std::collections::BTreeSet<_> = keys(from).into_iter().chain(keys(to)).collect();
     for key in all {
         let field = |value: &Value| value.get(&key).cloned().unwrap_or_default();

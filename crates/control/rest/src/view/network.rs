@@ -31,9 +31,9 @@ pub(crate) fn network_node(state: &State, node: &Node) -> model::NetworkNode {
         name: node.name.to_string(),
         block: node.block,
         port: tunnel.map(|tunnel| tunnel.port),
-        endpoints: tunnel.map(|tunnel| tunnel.endpoints.clone()).unwrap_or_default(),
+        endpoints: tunnel.map_or_default(|tunnel| tunnel.endpoints.clone()),
         mtu: tunnel.map(|tunnel| tunnel.mtu),
-        runtimes: report.map(|report| report.runtimes.clone()).unwrap_or_default(),
+        runtimes: report.map_or_default(|report| report.runtimes.clone()),
         problem: state.network_problem(node),
     }
 }

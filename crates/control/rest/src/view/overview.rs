@@ -32,7 +32,7 @@ pub(crate) fn overview(state: &State, sent: Option<&State>, caller: &Caller) -> 
     let nodes = (changes.nodes && caller.has_permission(Verb::Read, Resource::Nodes)).then(|| all_nodes(state));
     let complete = sent.is_none();
     let is_needed = complete || nodes.is_some() || !deployments.is_empty() || !removed.is_empty();
-    let node_problems = nodes.as_ref().map(|_| all_problems(state, caller)).unwrap_or_default();
+    let node_problems = nodes.as_ref().map_or_default(|_| all_problems(state, caller));
     let revision = state.revision().0;
     is_needed.then_some(OverviewUpdate { complete, revision, deployments, removed, nodes, node_problems, verdicts })
 }

@@ -105,6 +105,6 @@ pub(crate) fn applied_release(
     let mut applied = model::AppliedRelease::default();
     (applied.namespace, applied.name) = (namespace.to_string(), name.to_string());
     (applied.number, applied.created) = (outcome.number, outcome.created);
-    applied.left = after.release(namespace, name, outcome.number).map(|new| left_members(before, new)).unwrap_or_default();
+    applied.left = after.release(namespace, name, outcome.number).map_or_default(|new| left_members(before, new));
     applied
 }

@@ -16,7 +16,7 @@ pub(crate) fn canary(state: &State, child: &Deployment, observation: Option<&Obs
     let parent = state.parent_of(child)?;
     let policy = child.canary_policy().unwrap_or_default();
     let observation = observation.filter(|_| child.is_canary());
-    let counts = observation.map(|observation| observation.total).unwrap_or_default();
+    let counts = observation.map_or_default(|observation| observation.total);
     let (new, old) = (version(state, child, counts.canary), version(state, parent, counts.previous));
     let mut canary = model::Canary::new(child.spec.namespace.as_str(), child.spec.name.as_str(), new, old);
     canary.release = child.membership.release.as_ref().map(Name::to_string);

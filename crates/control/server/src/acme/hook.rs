@@ -106,5 +106,5 @@ fn full_name(run: &Deployment) -> String {
 
 /// Only one word, because users of other namespaces read the failure, and the message of a run can name its secrets.
 fn reason(run: &Deployment) -> String {
-    run.reason.map(|reason| format!(" ({reason})")).unwrap_or_default()
+    run.reason.map_or_default(|reason| format!(" ({reason})"))
 }

@@ -153,8 +153,8 @@ impl LoadedAgent {
 /// Returns the address of the control node on this host. Without one, returns the local address of the route to the cluster.
 fn own_address(record: &HostRecord) -> String {
     if let Some(member) = &record.member {
-        return member.address.rsplit_once(':').map(|(ip, _)| ip.to_owned()).unwrap_or_default();
+        return member.address.rsplit_once(':').map_or_default(|(ip, _)| ip.to_owned());
     }
     let towards = record.control_addresses.first().and_then(|first| route_address(first).ok());
-    towards.map(|ip| ip.to_string()).unwrap_or_default()
+    towards.map_or_default(|ip| ip.to_string())
 }

@@ -82,7 +82,7 @@ impl ControlNodeBuilder {
     }
 
     pub(super) fn host_enroller(&self, store: &Store) -> HostEnroller {
-        let name = self.record.member.as_ref().map(|member| member.name.clone()).unwrap_or_default();
+        let name = self.record.member.as_ref().map_or_default(|member| member.name.clone());
         HostEnroller { store: store.clone(), issuer: self.certificate_issuer(), name }
     }
 

@@ -151,7 +151,7 @@ fn create_authority(
         data_key_sealed: keyring::new_data_key(secret, record.cluster, KeyId(1)).map_err(PkiError::from)?,
         member_name,
         address: options.advertise.to_string(),
-        api_address: record.member.as_ref().map(|m| m.api_address.clone()).unwrap_or_default(),
+        api_address: record.member.as_ref().map_or_default(|m| m.api_address.clone()),
         admin: UserId(Uuid::new_v4()),
         admin_password_hash: String::new(),
     })

@@ -48,7 +48,7 @@ impl CertificateSource for RemoteSigner {
 impl RemoteSigner {
     fn addresses(&self) -> Result<Vec<String>, String> {
         let record = self.files.record().map_err(|e| e.to_string())?;
-        Ok(record.map(|r| r.control_addresses).unwrap_or_default())
+        Ok(record.map_or_default(|r| r.control_addresses))
     }
 
     /// Reports the trusted authorities over a new connection. The connection also proves the current certificate of this host.

@@ -153,7 +153,7 @@ impl ClusterService for ClusterApi {
         if let Some(node) = peer.identity.and_then(|identity| identity.node).filter(|_| request.get_ref().is_copy) {
             note_copy(&self.store, node, peer.address.ip()).await;
         }
-        let address = self.store.local_state().member(caller).map(|member| member.address.clone()).unwrap_or_default();
+        let address = self.store.local_state().member(caller).map_or_default(|member| member.address.clone());
         let status = self.store.status();
         let matched = status.peers.iter().find(|peer| peer.id == caller && peer.id != status.id).and_then(|peer| peer.matched);
         // A later leader can remove entries that are not committed.

@@ -50,7 +50,9 @@ impl Authority {
         }
         let chain = vec![params.signed_by(&key, &self.issuer).unwrap().der().clone(), self.der.clone()];
         let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
-        let config = ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key).unwrap();
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+        let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
+        let config = builder.with_no_client_auth().with_single_cert(chain, key).unwrap();
         Receiver::new(TlsAcceptor::from(Arc::new(config))).await
     }
 }

@@ -181,7 +181,7 @@ impl Upgrade {
     }
 
     async fn fetch(&self, from: u64) -> Result<Offer, String> {
-        let address = self.offer.membership.get_node(&from).map(|peer| peer.address.clone()).unwrap_or_default();
+        let address = self.offer.membership.get_node(&from).map_or_default(|peer| peer.address.clone());
         let path = files::received(self.dir.root());
         service::fetch(&self.peers, from, &address, &path).await.map_err(|status| status.message().to_owned())?;
         let cluster = self.owner.cluster;

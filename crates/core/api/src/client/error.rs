@@ -108,7 +108,7 @@ pub(super) fn reason(error: &(dyn std::error::Error + 'static)) -> String {
         })
     });
     // The errors above the last cause only repeat the address.
-    known.map_or_else(|| causes(error).last().map(error_text).unwrap_or_default(), str::to_owned)
+    known.map_or_else(|| causes(error).last().map_or_default(error_text), str::to_owned)
 }
 
 /// The system error in an I/O error. `source()` does not return it.

@@ -124,7 +124,7 @@ impl Client {
         terminal: Option<TerminalSize>,
         window: u32,
     ) -> Result<ExecSession, ClientError> {
-        let size = terminal.map(|size| format!("&rows={}&columns={}", size.rows, size.columns)).unwrap_or_default();
+        let size = terminal.map_or_default(|size| format!("&rows={}&columns={}", size.rows, size.columns));
         self.open_session(&format!("/deployments/{job}/attach?window={window}{size}")).await
     }
 

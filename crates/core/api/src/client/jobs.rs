@@ -36,7 +36,7 @@ impl Client {
 
     /// Lists the indexes of a parallel job, in ascending order.
     pub async fn indexes(&self, id: DeploymentId, status: Option<IndexStatus>) -> Result<Vec<JobIndex>, ClientError> {
-        let query = status.map(|status| format!("?status={status}")).unwrap_or_default();
+        let query = status.map_or_default(|status| format!("?status={status}"));
         self.call(Request::new(Method::GET, &format!("/deployments/{id}/indexes{query}"))).await
     }
 

@@ -35,7 +35,7 @@ impl Client {
 
     /// Lists the disks of one node, or of all nodes. Nodes that do not answer are missing.
     pub async fn node_disks(&self, node: Option<NodeId>) -> Result<Vec<NodeDisk>, ClientError> {
-        let query = node.map(|id| format!("?node={id}")).unwrap_or_default();
+        let query = node.map_or_default(|id| format!("?node={id}"));
         self.call(Request::new(Method::GET, &format!("/nodes/disks{query}"))).await
     }
 

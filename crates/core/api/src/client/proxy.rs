@@ -46,7 +46,7 @@ impl fmt::Display for Proxy {
     /// Omits the user and the password.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let host = self.url.host_str().unwrap_or_default();
-        let port = self.url.port().map(|port| format!(":{port}")).unwrap_or_default();
+        let port = self.url.port().map_or_default(|port| format!(":{port}"));
         write!(f, "the proxy {}://{host}{port} from {}", self.url.scheme(), self.variable)
     }
 }

@@ -248,7 +248,7 @@ pub(super) fn connection_error(host: &str, error: &reqwest::Error) -> AttemptErr
 
 /// The text about the proxy for the end of an error message.
 fn proxy_note(url: Option<&Url>) -> String {
-    url.and_then(Proxy::for_url).map(|proxy| format!("; asked through {proxy}")).unwrap_or_default()
+    url.and_then(Proxy::for_url).map_or_default(|proxy| format!("; asked through {proxy}"))
 }
 
 /// Returns successful responses and converts all others to errors.

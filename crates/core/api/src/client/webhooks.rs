@@ -35,7 +35,7 @@ impl Client {
 
     /// The pending and failed deliveries of a webhook, oldest first. `state` filters them.
     pub async fn deliveries(&self, id: WebhookId, state: Option<DeliveryState>) -> Result<Vec<Delivery>, ClientError> {
-        let query = state.map(|state| format!("?state={state}")).unwrap_or_default();
+        let query = state.map_or_default(|state| format!("?state={state}"));
         self.call(Request::new(Method::GET, &format!("/webhooks/{id}/deliveries{query}"))).await
     }
 

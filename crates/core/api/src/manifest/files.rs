@@ -81,5 +81,5 @@ fn entries_of(reader: &mut Reader, config: &Node, field: &str, at: &FieldPath) -
         Value::Text(text) if field == "data" => reader.ok_or_fail(parse_json_object(text), node, at),
         _ => Some(node.clone()),
     };
-    node.as_ref().and_then(Node::entries).map(<[Entry]>::to_vec).unwrap_or_default()
+    node.as_ref().and_then(Node::entries).map_or_default(<[Entry]>::to_vec)
 }

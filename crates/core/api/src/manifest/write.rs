@@ -26,7 +26,7 @@ impl Manifest {
     pub fn to_json(&self) -> Json {
         let Self { release, namespaces, configs, secret_values, deployments } = self;
         let mut body = present([
-            ("release", release.as_ref().map(release_to_manifest).unwrap_or_default()),
+            ("release", release.as_ref().map_or_default(release_to_manifest)),
             ("namespaces", namespaces.iter().map(|entry| (&entry.label, json!({ "name": entry.name }))).collect()),
             ("configs", configs.iter().map(|entry| (&entry.label, config_json(entry))).collect()),
             ("secret_values", secret_values.iter().map(secret_json).collect()),

@@ -139,7 +139,7 @@ impl Account {
             Some(TlsFailure::Plain) if is_connect(failure) => "the server does not use TLS: check the scheme and the port".into(),
             // A damaged record of an open connection is a TLS error too.
             _ => {
-                let cause = causes(failure).last().map(lower).unwrap_or_default();
+                let cause = causes(failure).last().map_or_default(lower);
                 let cause = cause.split(" (os error").next().unwrap_or_default();
                 let error = error(format!("{cause}: check the endpoint and the network"));
                 return Setback::Passing { cause: format!("cannot reach the target ({cause})"), error };

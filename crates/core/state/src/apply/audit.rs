@@ -170,7 +170,7 @@ fn command_objects(state: &State, named: &AuditedObjects<'_>, in_reply: bool) ->
 /// A migrating instance, with the name of its deployment and the target node.
 fn migration(state: &State, request: &MigrationRequest) -> AuditObject {
     let deployment = state.instance(request.instance).and_then(|instance| state.deployment(instance.deployment));
-    let name = deployment.map(|d| format!("{}/{}", d.spec.namespace, d.spec.name)).unwrap_or_default();
-    let to = state.node(request.to).map(|to| format!("to {}", to.name)).unwrap_or_default();
+    let name = deployment.map_or_default(|d| format!("{}/{}", d.spec.namespace, d.spec.name));
+    let to = state.node(request.to).map_or_default(|to| format!("to {}", to.name));
     object("instance", name, request.instance, &to)
 }

@@ -281,7 +281,7 @@ impl Tx<'_> {
             Some(before) if before.spec.kind == Kind::Worker => self.inherited_volumes(before, request),
             _ => self.left_volumes(&request.spec),
         };
-        let mut membership = before.map(|before| before.inherited_membership(request)).unwrap_or_default();
+        let mut membership = before.map_or_default(|before| before.inherited_membership(request));
         if !request.folder_nodes.is_empty() {
             membership.folder_nodes.clone_from(&request.folder_nodes);
         }
@@ -324,7 +324,7 @@ impl Tx<'_> {
             verdict: Verdict::open(0),
             untested,
             skipped,
-            host_suffixes: before.map(|before| before.host_suffixes.clone()).unwrap_or_default(),
+            host_suffixes: before.map_or_default(|before| before.host_suffixes.clone()),
             data_paths: BTreeMap::new(),
             version: self.revision,
         };

@@ -193,7 +193,7 @@ impl Tx<'_> {
             let kind = if corrected { EventKind::ExitCorrected } else { EventKind::InstanceExited };
             let disconnected = after.stop_cause == Some(StopCause::Disconnected);
             let reason = if disconnected { "stopped by its agent, which was cut off: " } else { "" };
-            let cause = after.interruption.map(|cause| format!("; {}", cause.describe())).unwrap_or_default();
+            let cause = after.interruption.map_or_default(|cause| format!("; {}", cause.describe()));
             let message = format!("{reason}{} on {node}{cause}", describe(&exit.outcome));
             self.event(after.deployment, level, kind, place(), message);
             self.record_exit(after, &format!("{reason}{}{cause}", describe(&exit.outcome)));

@@ -23,7 +23,7 @@ impl Tx<'_> {
 
     pub(super) fn record_build_warnings(&mut self, id: DeploymentId) {
         let deployment = self.state.deployment(id);
-        for message in deployment.map(|deployment| self.state.build_warnings(deployment)).unwrap_or_default() {
+        for message in deployment.map_or_default(|deployment| self.state.build_warnings(deployment)) {
             self.event(id, EventLevel::Warning, EventKind::JobImage, EventSubject::NONE, message);
         }
     }

@@ -123,7 +123,7 @@ impl Tx<'_> {
         }
         let (scheduled_at, manual) = (time.unwrap_or(self.at), time.is_none());
         let name = self.run_name(job, scheduled_at, manual)?;
-        let overlap = job.spec.schedule.as_ref().map(|schedule| schedule.overlap).unwrap_or_default();
+        let overlap = job.spec.schedule.as_ref().map_or_default(|schedule| schedule.overlap);
         self.resolve_overlap(job, overlap)?;
 
         let message = format!("created run '{name}'");

@@ -77,7 +77,7 @@ impl Tx<'_> {
     /// A deployment keeps the label of a version that has its values, so that this version can stay or return.
     fn with_label(&self, request: &ApplyDeployment, values: &AppliedValues) -> ApplyDeployment {
         let (namespace, name) = (&request.spec.namespace, &request.spec.name);
-        let pins = values.get(namespace).map(|values| read_by(&request.spec, values)).unwrap_or_default();
+        let pins = values.get(namespace).map_or_default(|values| read_by(&request.spec, values));
         let current = self.state.deployment_named(namespace, name);
         if pins.is_empty() {
             // A request without values, such as a plan, changes none.
@@ -111,7 +111,7 @@ impl Tx<'_> {
 
     /// Binds the values of an apply or of a restored release to one of its versions.
     pub(super) fn pin_values(&mut self, id: DeploymentId, values: &PinnedSecrets) {
-        let pins = self.state.deployment(id).map(|version| read_by(&version.spec, values)).unwrap_or_default();
+        let pins = self.state.deployment(id).map_or_default(|version| read_by(&version.spec, values));
         self.edit_membership(id, |membership| membership.secrets.extend(pins));
     }
 
@@ -214,7 +214,7 @@ impl Tx<'_> {
 
     /// The history of a secret that a request outside an apply stores.
     pub(super) fn history_after_put(&self, replaced: Option<&Secret>) -> SecretHistory {
-        let mut old = replaced.map(|secret| secret.history.clone()).unwrap_or_default();
+        let mut old = replaced.map_or_default(|secret| secret.history.clone());
         let digests = old.others.into_iter().map(|value| value.digest).chain([take(&mut old.digest)]);
         old.revoked.extend(digests.filter(|digest| !digest.is_empty()));
         let revoked = old.revoked.split_off(old.revoked.len().saturating_sub(limits::REVOKED_VALUES_PER_SECRET));

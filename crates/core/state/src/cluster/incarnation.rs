@@ -46,7 +46,7 @@ impl Deployment {
 impl State {
     /// The incarnation of the cluster.
     pub fn incarnation(&self) -> ClusterIncarnation {
-        self.meta().map(|meta| meta.generation).unwrap_or_default()
+        self.meta().map_or_default(|meta| meta.generation)
     }
 
     pub fn drill(&self) -> Option<&Drill> {

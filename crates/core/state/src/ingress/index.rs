@@ -154,7 +154,7 @@ impl State {
     /// Updates the routes of a changed or deleted deployment. The rank of its parent depends on it too.
     pub(crate) fn index_routes(&mut self, changed: &Deployment) {
         for id in std::iter::once(changed.id).chain(changed.parent) {
-            let declared = self.deployment(id).map(|version| declared_routes(self, version)).unwrap_or_default();
+            let declared = self.deployment(id).map_or_default(|version| declared_routes(self, version));
             self.routes.replace(id, declared);
         }
     }

@@ -64,14 +64,14 @@ impl State {
         let (namespace, name) = (changed.spec.namespace.clone(), changed.spec.name.clone());
         let virtual_ip = self.deployments_named(&namespace, &name).find_map(|deployment| deployment.virtual_ip);
         let current = self.deployment_named(&namespace, &name);
-        let allow_from = current.map(|current| current.spec.allow_from.clone()).unwrap_or_default();
-        let mut aliases = current.map(|current| current.spec.aliases.clone()).unwrap_or_default();
+        let allow_from = current.map_or_default(|current| current.spec.allow_from.clone());
+        let mut aliases = current.map_or_default(|current| current.spec.aliases.clone());
         // Programs announce their host name to their peers.
         let host_name = current.and_then(|current| current.spec.process.hostname.clone());
         aliases.extend(host_name.filter(|host_name| !aliases.contains(host_name)));
         let stable = current.is_some_and(|current| current.spec.stable_name);
         let round_robin = current.is_some_and(|current| current.spec.round_robin);
-        let networks = current.map(|current| current.spec.networks.clone()).unwrap_or_default();
+        let networks = current.map_or_default(|current| current.spec.networks.clone());
         let (index, key) = (&mut self.network, NetworkKey::Service(namespace.clone(), name.clone()));
         let exists = virtual_ip.is_some() || !allow_from.is_empty() || !aliases.is_empty();
         let new = exists.then_some(Service { namespace, name, virtual_ip, allow_from, aliases, stable, round_robin, networks });

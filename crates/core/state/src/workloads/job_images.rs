@@ -147,5 +147,5 @@ fn tag_of(deployment: &Deployment) -> Option<(&str, &str)> {
     let name = without_tag(image);
     // An apply adds the digest to each stored image.
     let default = (!names_digest(deployment) || deployment.spec.stored_image().is_some()).then_some("latest");
-    Some((name, image[name.len()..].strip_prefix(':').or(default)?)).filter(|_| !name.is_empty())
+    (!name.is_empty()).then_some((name, image[name.len()..].strip_prefix(':').or(default)?))
 }

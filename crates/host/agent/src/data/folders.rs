@@ -231,7 +231,7 @@ impl Folders {
     fn inner_disks_of_others(&self, folder: &str) -> Vec<Disk> {
         let (known, end) = (self.known.lock(), format!(" {folder}"));
         let same = known.iter().filter(|(key, _)| *key == folder || key.ends_with(&end)).map(|(_, other)| other);
-        same.max_by_key(|other| other.used_at).map(|other| other.inner_disks.clone()).unwrap_or_default()
+        same.max_by_key(|other| other.used_at).map_or_default(|other| other.inner_disks.clone())
     }
 
     /// One acceptance counts for all folders, because it uses up its file.

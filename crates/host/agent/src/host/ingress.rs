@@ -72,7 +72,7 @@ impl HostIngress {
     }
 
     pub(crate) async fn search_requests(&self, search: RequestSearch) -> Result<FoundRequests, String> {
-        let paths = self.ingress.as_ref().map(|ingress| ingress.access_logs()).unwrap_or_default();
+        let paths = self.ingress.as_ref().map_or_default(|ingress| ingress.access_logs());
         let (found, status) = tokio::join!(tokio::task::spawn_blocking(move || requests::search(&paths, &search)), self.status());
         let mut found = found.map_err(|error| error.to_string())??;
         // The log is complete only from its last gap on.

@@ -49,7 +49,7 @@ impl StopMarks {
     /// Whether the last mark before `at` is a start mark. None without one. None also for an exit during this run of the agent: a
     /// signal directly to the engine stops its containers before any mark says so, and the agent sees that stop itself.
     pub(crate) async fn ran_at(&self, watched: Watched, at: Timestamp) -> Option<bool> {
-        let dir = Some(watched.dir(&self.agent_dir)).filter(|_| at < self.opened_at)?;
+        let dir = (at < self.opened_at).then_some(watched.dir(&self.agent_dir))?;
         let all = tokio::task::spawn_blocking(move || marks(&dir)).await.ok()?;
         all.into_iter().rev().find(|(time, ..)| *time <= at).map(|(_, is_stop, _)| !is_stop)
     }

@@ -51,7 +51,7 @@ fn shorten(hash: blake3::Hash) -> Digest {
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Result<Vec<u8>> {
-    postcard::to_allocvec(value).map_err(|_| Error::new("cannot encode a message"))
+    postcard::to_vec(value).map_err(|_| Error::new("cannot encode a message"))
 }
 
 pub(super) struct Writer<'a> {

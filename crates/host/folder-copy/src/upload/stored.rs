@@ -41,7 +41,8 @@ pub(super) fn read<T: DeserializeOwned>(folder: &Inode, name: &str) -> Result<Op
 
 /// Replaces the file atomically and durably.
 pub(super) fn write(folder: &Inode, name: &str, value: &impl Serialize) -> Result<()> {
-    let bytes = postcard::to_extend(value, HEADER.to_vec()).map_err(|error| Error::new(error.to_string()))?;
+    let mut bytes = HEADER.to_vec();
+    postcard::to_extend(value, &mut bytes).map_err(|error| Error::new(error.to_string()))?;
     ensure(bytes.len() as u64 <= MAX_BYTES, "the upload has too many files: exclude some, or put them into the image")?;
     // Only a crash leaves this file. The creation reports all other errors.
     let _ = fs::unlinkat(&folder.fd, TEMPORARY, AtFlags::empty());

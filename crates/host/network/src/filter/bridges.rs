@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::{fs, io};
 
-use futures::TryStreamExt;
+use ring_host_network::netlink::list;
 use ring_types::network::Ipv4Net;
 use rtnetlink::packet_route::address::AddressAttribute;
 use rtnetlink::packet_route::link::{InfoBridgePort, InfoPortData, LinkAttribute, LinkInfo, LinkMessage};
@@ -14,8 +14,8 @@ use tokio_util::task::AbortOnDropHandle;
 pub(super) async fn configure(block: Ipv4Net) -> io::Result<()> {
     let (connection, handle, _) = rtnetlink::new_connection()?;
     let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
-    let addresses: Vec<_> = handle.address().get().execute().try_collect().await.map_err(io::Error::other)?;
-    let links: Vec<_> = handle.link().get().execute().try_collect().await.map_err(io::Error::other)?;
+    let addresses = list(|| handle.address().dump().execute()).await?;
+    let links = list(|| handle.link().dump().execute()).await?;
     let in_block =
         |attribute: &AddressAttribute| matches!(attribute, AddressAttribute::Local(IpAddr::V4(ip)) if block.contains(ip));
     let own: Vec<_> =
@@ -54,7 +54,7 @@ async fn keep_mac_address(handle: &Handle, bridge: &LinkMessage) -> io::Result<(
         return Ok(());
     }
     fs::write(announces, "1")?;
-    let fixed = LinkUnspec::new_with_index(bridge.header.index).address(address.clone()).build();
+    let fixed = LinkUnspec::new_with_ifindex(bridge.header.index).address(address.clone()).build();
     handle.link().set(fixed).execute().await.map_err(io::Error::other)
 }
 

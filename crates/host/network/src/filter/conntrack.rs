@@ -9,19 +9,21 @@ use netlink_packet_netfilter::conntrack::{
     ConntrackAttribute, ConntrackMessage, IPTuple, ProtoInfo, ProtoInfoTCP, ProtoTuple, Protocol, Tuple,
 };
 use netlink_packet_netfilter::{NetfilterHeader, NetfilterMessage, NetfilterMessageInner, NetfilterProtoFamily};
-use netlink_sys::protocols::NETLINK_NETFILTER;
 use netlink_sys::{Socket, SocketAddr};
 use ring_types::network::Ipv4Net;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 
 use super::rules::Backends;
 
+/// The protocol number in `linux/netlink.h`.
+const NETLINK_NETFILTER: i32 = 12;
+
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The states of conntrack from the first SYN to a close in only one direction, after which a response can still follow.
 const OPEN_STATES: std::ops::RangeInclusive<u8> = 1..=5;
 
 fn connect() -> io::Result<Socket> {
-    let mut socket = Socket::new(NETLINK_NETFILTER)?;
+    let socket = Socket::new(NETLINK_NETFILTER)?;
     socket.bind_auto()?;
     socket.connect(&SocketAddr::new(0, 0))?;
     set_socket_timeout(&socket, Timeout::Recv, Some(TIMEOUT))?;

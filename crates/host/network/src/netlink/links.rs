@@ -5,12 +5,12 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::AsRawFd;
 
-use futures::StreamExt;
-use netlink_packet_core::{NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
+use futures::TryStreamExt;
 use ring_types::network::Ipv4Net;
+use rtnetlink::packet_core::{NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
 use rtnetlink::packet_route::RouteNetlinkMessage;
 use rtnetlink::packet_route::link::{InfoData, InfoKind, InfoVeth, LinkAttribute, LinkInfo, LinkMessage};
-use rtnetlink::packet_route::nsid::{NsidAttribute, NsidMessage};
+use rtnetlink::packet_route::nsid::{NsIdAttribute, NsIdMessage};
 use rtnetlink::packet_route::route::RouteType;
 use rtnetlink::{LinkUnspec, LinkVeth, RouteMessageBuilder};
 
@@ -53,14 +53,14 @@ impl Netlink {
 
     /// None if no link of the host leads to the namespace.
     pub(crate) async fn namespace_id(&self, namespace: &File) -> io::Result<Option<i32>> {
-        let mut question = NsidMessage::default();
-        question.attributes.push(NsidAttribute::Fd(namespace.as_raw_fd() as u32));
+        let mut question = NsIdMessage::default();
+        question.attributes.push(NsIdAttribute::Fd(namespace.as_raw_fd() as u32));
         let mut request = NetlinkMessage::from(RouteNetlinkMessage::GetNsId(question));
         request.header.flags = NLM_F_REQUEST;
-        let mut replies = self.handle.clone().request(request).map_err(io_error)?;
-        match replies.next().await.map(|reply| reply.payload) {
+        let mut replies = self.handle.request(request).map_err(io_error)?;
+        match replies.try_next().await.map_err(io_error)?.map(|reply| reply.payload) {
             Some(NetlinkPayload::InnerMessage(RouteNetlinkMessage::NewNsId(reply))) => {
-                Ok(attribute!(reply.attributes, NsidAttribute::Id(id) => *id).filter(|id| *id >= 0))
+                Ok(attribute!(reply.attributes, NsIdAttribute::Id(id) => *id).filter(|id| *id >= 0))
             }
             Some(NetlinkPayload::Error(error)) => Err(error.to_io()),
             _ => Err(io::ErrorKind::InvalidData.into()),
@@ -70,17 +70,17 @@ impl Netlink {
     /// Creates a veth pair whose end `peer` is in `namespace`.
     pub(crate) async fn add_pair(&self, name: &str, peer: &str, namespace: &File) -> io::Result<()> {
         let other_end = LinkUnspec::new_with_name(peer).setns_by_fd(namespace.as_raw_fd()).build();
-        let pair = LinkVeth::new(name, peer).set_info_data(InfoData::Veth(InfoVeth::Peer(other_end))).build();
+        let pair = LinkVeth::new(name, peer).set_info_data(InfoData::Veth(vec![InfoVeth::Peer(other_end)])).build();
         self.handle.link().add(pair).execute().await.map_err(io_error)
     }
 
     /// Enables one end of a pair with its address and default route, and returns its index.
     pub(crate) async fn enable_pair_end(&self, name: &str, address: Ipv4Addr, gateway: Option<Ipv4Addr>) -> io::Result<u32> {
         let index = self.link_index(name).await?.ok_or(io::ErrorKind::NotFound)?;
-        self.handle.address().add(index, address.into(), PAIR_PREFIX).execute().await.map_err(io_error)?;
-        self.handle.link().set(LinkUnspec::new_with_index(index).up().build()).execute().await.map_err(io_error)?;
+        self.handle.address().add_ip(index, address.into(), PAIR_PREFIX).execute().await.map_err(io_error)?;
+        self.handle.link().set(LinkUnspec::new_with_ifindex(index).up().build()).execute().await.map_err(io_error)?;
         if let Some(gateway) = gateway {
-            let route = RouteMessageBuilder::<Ipv4Addr>::new().gateway(gateway).build();
+            let route = RouteMessageBuilder::<Ipv4Addr>::new_static().gateway(gateway).build();
             self.handle.route().add(route).execute().await.map_err(io_error)?;
         }
         Ok(index)

@@ -21,7 +21,7 @@ pub(super) fn apply(start: &WorkloadSpec) -> Result<(), String> {
 
 fn hosts_text(own: &str, network: Option<&Network>) -> String {
     let mut text = "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n".to_owned();
-    let addresses = network.map(|network| network.addresses.as_slice()).unwrap_or_default();
+    let addresses = network.map_or_default(|network| network.addresses.as_slice());
     let mut line = |address: &IpAddr, name: &str| {
         // Writing to a string cannot fail.
         let _ = writeln!(text, "{address} {name}");
@@ -34,7 +34,7 @@ fn hosts_text(own: &str, network: Option<&Network>) -> String {
             line(&IpAddr::from([127, 0, 1, 1]), own);
         }
     }
-    for (address, name) in network.map(|network| network.hosts.as_slice()).unwrap_or_default() {
+    for (address, name) in network.map_or_default(|network| network.hosts.as_slice()) {
         line(address, name);
     }
     text

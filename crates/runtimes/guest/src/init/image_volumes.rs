@@ -74,7 +74,7 @@ fn fill(share: &Path, image: &Path, user: &str) -> io::Result<()> {
 fn create_empty(dir: &Path, user: &str) -> io::Result<()> {
     fs::create_dir(dir)?;
     // An unknown user fails the start later, unless a mount provides `/etc/passwd`.
-    let ids = resolve(user).map(|user| user.ids).unwrap_or_default();
+    let ids = resolve(user).map_or_default(|user| user.ids);
     chown(dir, Some(ids.uid), Some(ids.gid))?;
     fs::set_permissions(dir, Permissions::from_mode(0o755))?;
     sync(dir)

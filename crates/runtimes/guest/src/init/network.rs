@@ -5,16 +5,20 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
-use netlink_packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_REPLACE, NLM_F_REQUEST, NetlinkHeader, NetlinkMessage, NetlinkPayload};
 use netlink_packet_route::address::{AddressAttribute, AddressHeaderFlags, AddressMessage, AddressScope};
 use netlink_packet_route::link::{LinkAttribute, LinkFlags, LinkMessage};
 use netlink_packet_route::route::{
     RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteProtocol, RouteScope, RouteType,
 };
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
-use netlink_sys::protocols::NETLINK_ROUTE;
+use netlink_route_core::{
+    Emitable, NLM_F_ACK, NLM_F_CREATE, NLM_F_REPLACE, NLM_F_REQUEST, NetlinkHeader, NetlinkMessage, NetlinkPayload,
+};
 use netlink_sys::{Socket, SocketAddr};
 use ring_guest::{Address, Network};
+
+/// The protocol number in `linux/netlink.h`.
+const NETLINK_ROUTE: i32 = 0;
 
 /// Directory of the network devices.
 const DEVICES: &str = "/sys/class/net";
@@ -72,7 +76,7 @@ struct Netlink(Socket);
 
 impl Netlink {
     fn open() -> io::Result<Self> {
-        let mut socket = Socket::new(NETLINK_ROUTE)?;
+        let socket = Socket::new(NETLINK_ROUTE)?;
         socket.bind_auto()?;
         socket.connect(&SocketAddr::new(0, 0))?;
         Ok(Self(socket))
@@ -95,7 +99,7 @@ impl Netlink {
         message.header.index = index;
         if given.address.is_ipv6() {
             // Duplicate address detection would delay the address, and no other host has it.
-            message.header.flags = AddressHeaderFlags::Nodad;
+            message.header.flags = AddressHeaderFlags::NoDad;
         }
         message.attributes = vec![AddressAttribute::Address(given.address), AddressAttribute::Local(given.address)];
         self.request(RouteNetlinkMessage::NewAddress(message), NLM_F_CREATE | NLM_F_REPLACE)
@@ -115,16 +119,14 @@ impl Netlink {
     fn request(&mut self, message: RouteNetlinkMessage, flags: u16) -> io::Result<()> {
         let mut header = NetlinkHeader::default();
         header.flags = NLM_F_REQUEST | NLM_F_ACK | flags;
-        let mut message = NetlinkMessage::new(header, NetlinkPayload::from(message));
-        message.finalize();
-        let mut bytes = vec![0; message.buffer_len()];
-        message.serialize(&mut bytes);
+        let mut bytes = Vec::new();
+        NetlinkMessage::new(header, NetlinkPayload::from(message)).emit(&mut bytes).map_err(io::Error::other)?;
         self.0.send(&bytes, 0)?;
         let mut answer = vec![0; REPLY_SIZE];
-        let length = self.0.recv(&mut &mut answer[..], 0)?;
+        let length = self.0.recv(&mut answer, 0)?;
         let answer = NetlinkMessage::<RouteNetlinkMessage>::deserialize(&answer[..length]).map_err(io::Error::other)?;
         match answer.payload {
-            NetlinkPayload::Error(error) if error.code.is_some() => Err(error.to_io()),
+            NetlinkPayload::Error(error) if !error.is_ack() => Err(error.to_io()),
             NetlinkPayload::Error(_) => Ok(()),
             _ => Err(io::Error::other("unexpected netlink reply of the kernel")),
         }

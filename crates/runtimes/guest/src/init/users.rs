@@ -21,7 +21,7 @@ pub(super) struct User {
 /// Resolves `name`, `uid` or `user:group`. An empty string is root.
 pub(super) fn resolve(requested: &str) -> Result<User, String> {
     // If an image has no such files, only numbers can be resolved.
-    let read = |path| fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default();
+    let read = |path| fs::read(path).map_or_default(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     find(requested, &read("/etc/passwd"), &read("/etc/group"))
 }
 
@@ -68,7 +68,7 @@ fn find(requested: &str, passwd: &str, group: &str) -> Result<User, String> {
     let home = if home.is_empty() { default_home(uid) } else { home };
     let mut ids = match group_name.filter(|of| !of.is_empty()) {
         Some(of) => Ids { uid, gid: group_id(of, group)?, groups: Vec::new() },
-        None => Ids { uid, gid, groups: entry.map(|entry| memberships(entry.name, group)).unwrap_or_default() },
+        None => Ids { uid, gid, groups: entry.map_or_default(|entry| memberships(entry.name, group)) },
     };
     // Otherwise a program with the bit setgid could drop this group, and so escape a mode that denies it access.
     ids.groups.retain(|group| *group != ids.gid);

@@ -41,7 +41,7 @@ fn init() -> &'static Path {
         let target = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
         let whom = if cfg!(debug_assertions) { static_build::For::Debug } else { static_build::For::Release };
         // The build script of `ring-runtime-vm` uses the same directory, so the init is usually there already.
-        let dir = std::env::current_exe().unwrap().ancestors().nth(2).unwrap().join("build/ring-guest-init");
+        let dir = ring_guard::build_folder().join("build/ring-guest-init");
         static_build::build(&manifest, &target, &dir, whom).unwrap()
     })
 }

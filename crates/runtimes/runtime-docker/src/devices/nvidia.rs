@@ -32,7 +32,7 @@ impl NvidiaGpus {
         if cdi.cdi_names.iter().all(|name| known_cdi_names.contains(name)) {
             return cdi;
         }
-        let files = root.map(|root| device_files(root, &ids)).unwrap_or_default();
+        let files = root.map_or_default(|root| device_files(root, &ids));
         Self { cdi_names: Vec::new(), hook_ids: ids, files }
     }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bollard::Docker;
 use bollard::errors::Error;
 use bollard::models::{ContainerCreateBody, HostConfig, ImageConfig, ImageInspect};
+use bollard::query_parameters::InspectImageOptions;
 use bollard::query_parameters::{CreateContainerOptions, RemoveContainerOptions};
 use http_body_util::BodyExt;
 use hyper::Request;
@@ -24,7 +25,7 @@ pub(crate) async fn inspect(client: &Client, reference: &str) -> Result<Result<I
 
 async fn request(client: &Client, reference: &str) -> Result<Result<ImageInspect, Error>, RuntimeError> {
     let request = client.request(|docker| async move {
-        match docker.inspect_image(reference).await {
+        match docker.inspect_image(reference, None::<InspectImageOptions>).await {
             // The library rejects the empty `RootFS`.
             Err(Error::JsonDataError { .. }) => inspect_leniently(client, reference).await,
             answer => answer,
@@ -48,7 +49,7 @@ pub(crate) async fn settings(containers: &Containers, image: &str) -> Result<Res
         answer => return Ok(answer.map(|found| found.config.unwrap_or_default())),
     }
     // With one name for each node, the next request removes a container that a killed agent has left.
-    let name = format!("ring-image-settings-{}", containers.config.node.map(|node| node.to_string()).unwrap_or_default());
+    let name = format!("ring-image-settings-{}", containers.config.node.map_or_default(|node| node.to_string()));
     let lock = containers.loads.get(name.clone());
     let _held = lock.lock().await;
     let request = containers.client.request_within(FILES_TIMEOUT, |docker| async move {

@@ -31,7 +31,7 @@ pub(super) async fn tail_request(
     let mut fetch_count = if needs_all { u64::MAX } else { requested.saturating_add(1) };
     let mut is_damaged = false;
     loop {
-        let request = LogRequest { tail: Some(fetch_count).filter(|_| !is_damaged), ..request };
+        let request = LogRequest { tail: (!is_damaged).then_some(fetch_count), ..request };
         let output = existing_lines(Arc::clone(containers), instance, LogRequest { follow: false, ..request }).await?;
         let (mut count, mut parts) = (LineCounter::default(), 0);
         let read = output.try_for_each(|line| {

@@ -46,7 +46,7 @@ pub(crate) async fn before_start(containers: &Containers, instance: InstanceId, 
     if containers.config.engine != Engine::Podman {
         return Ok(());
     }
-    let networks = containers.inspect(instance).await?.as_ref().map(container_networks).unwrap_or_default();
+    let networks = containers.inspect(instance).await?.as_ref().map_or_default(container_networks);
     let (subnets, others): (Vec<_>, Vec<_>) = networks.into_iter().partition(|name| cluster::subnet(name).is_some());
     let (Some(_), Some(name)) = (subnets.first(), others.first()) else { return Ok(()) };
     let (client, path) = (&containers.client, format!("containers/{id}/init"));

@@ -142,7 +142,7 @@ impl Daemon {
     }
 
     fn log(&self) -> String {
-        let path = self.own.as_ref().map(|own| own.dir.path().join("log")).unwrap_or_default();
+        let path = self.own.as_ref().map_or_default(|own| own.dir.path().join("log"));
         std::fs::read_to_string(path).unwrap_or_default()
     }
 

@@ -18,7 +18,7 @@ pub(super) async fn kill_all(group: Pid, cgroup: Option<&Cgroup>, children: &mut
         let _ = kill_process_group(group, Signal::KILL);
         let own = rustix::process::getpid().as_raw_nonzero().get();
         let adopted = proc::all().filter(|stat| stat.parent == own && !stat.zombie).map(|stat| stat.id.pid);
-        for pid in adopted.chain(cgroup.map(Cgroup::processes).unwrap_or_default()).filter(|pid| *pid != own) {
+        for pid in adopted.chain(cgroup.map_or_default(Cgroup::processes)).filter(|pid| *pid != own) {
             let _ = Pid::from_raw(pid).map(|pid| kill_process(pid, Signal::KILL));
         }
         let _ = tokio::time::timeout(Duration::from_millis(50), children.recv()).await;

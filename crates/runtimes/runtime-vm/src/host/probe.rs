@@ -56,7 +56,7 @@ impl HostProbe {
     /// Returns an empty string if the program is missing or does not print its version.
     async fn version(&self) -> String {
         let Some(program) = self.config.program() else { return String::new() };
-        self.program(&program).await.map(|found| found.version).unwrap_or_default()
+        self.program(&program).await.map_or_default(|found| found.version)
     }
 
     /// Returns whether the VMM can keep running after its guest is powered off.

@@ -6,6 +6,7 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
+use bollard::query_parameters::{ExportImageOptions, InspectImageOptions};
 use bollard::{API_DEFAULT_VERSION, Docker};
 use futures::StreamExt;
 use ring_runtime::{ImageCheck, is_only_stored};
@@ -99,7 +100,7 @@ impl Engine {
         let docker = self.connect()?;
         let request_future = async {
             let docker = docker.negotiate_version().await.ok()?;
-            docker.inspect_image(image).await.ok()
+            docker.inspect_image(image, None::<InspectImageOptions>).await.ok()
         };
         let found = timeout(REQUEST_TIMEOUT, request_future).await.ok()??;
         if is_only_stored(found.repo_tags.iter().chain(&found.repo_digests).flatten()) {
@@ -118,7 +119,7 @@ impl Engine {
         let no_reply = || format!("no reply from the container engine at {}", self.address.as_deref().unwrap_or("no address"));
         let docker = timeout(REQUEST_TIMEOUT, self.connect().ok_or_else(no_reply)?.negotiate_version()).await;
         let docker = docker.map_err(|_| no_reply())?.map_err(|error| error.to_string())?;
-        let mut stream = docker.export_image(&image.id).boxed();
+        let mut stream = docker.export_image(&image.id, None::<ExportImageOptions>).boxed();
         let mut written = tokio::fs::File::create_new(&file).await.map_err(|error| error.to_string())?;
         while let Some(bytes) =
             timeout(STALL_TIMEOUT, stream.next()).await.map_err(|_| "the container engine stopped sending data".to_owned())?

@@ -86,7 +86,7 @@ impl Preparer {
     async fn prepared_digest(&self, workload: &Workload) -> Result<Prepared, RuntimeError> {
         let path = self.instances.dir(workload.instance).record();
         let record = blocking(move || record::read::<InstanceRecord>(&path)).await?;
-        Ok(record.map(|record| prepared(&record.boot)).unwrap_or_default())
+        Ok(record.map_or_default(|record| prepared(&record.boot)))
     }
 }
 

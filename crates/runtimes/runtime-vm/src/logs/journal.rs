@@ -200,7 +200,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut journal = Journal::open(dir.path(), LineEnding::Lf).unwrap();
         journal.append(AT, Stdout, 0, b"prompt: ");
-        let line = [b'x'; 1024].iter().copied().chain([b'\n']).collect::<Vec<_>>();
+        let line = [b'x'; 1024].iter().copied().chain(*b"\n").collect::<Vec<_>>();
         let mut at = 8;
         while at < 2 * MAX_PENDING {
             journal.append(AT, Stderr, at, &line);

@@ -4,8 +4,9 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use futures::TryStreamExt;
+use futures::{FutureExt, TryStreamExt};
 use ipnet::Ipv4Net;
+use ring_host_network::netlink::{io_error, list};
 use ring_support::files::missing_ok;
 use rtnetlink::packet_route::AddressFamily;
 use rtnetlink::packet_route::address::AddressAttribute;
@@ -63,17 +64,16 @@ pub(super) struct UsedNetwork {
 impl HostNetwork {
     pub(super) fn open() -> io::Result<Self> {
         let (connection, handle, _) = rtnetlink::new_connection()?;
-        Ok(Self { handle, connection: tokio::spawn(connection) })
+        Ok(Self { handle, connection: tokio::spawn(connection.map(drop)) })
     }
 
     pub(super) async fn interfaces(&self) -> io::Result<Vec<Interface>> {
-        let links = self.handle.link().get().execute();
-        let all: Vec<LinkMessage> = links.try_collect().await.map_err(io_error)?;
+        let all = list(|| self.handle.link().dump().execute()).await?;
         Ok(all.iter().filter_map(interface).collect())
     }
 
     pub(super) async fn interface(&self, name: &str) -> io::Result<Option<Interface>> {
-        let links = self.handle.link().get().match_name(name).execute();
+        let links = self.handle.link().dump().match_name(name).execute();
         match links.try_collect::<Vec<_>>().await {
             Ok(found) => Ok(found.iter().find_map(interface)),
             Err(error) => match io_error(error) {
@@ -86,8 +86,7 @@ impl HostNetwork {
     /// Returns all networks with an address or route on this host, except default routes.
     pub(super) async fn used(&self) -> io::Result<Vec<UsedNetwork>> {
         let mut used: Vec<UsedNetwork> = self.routes().await?.iter().filter_map(route).collect();
-        let addresses = self.handle.address().get().execute();
-        let all: Vec<_> = addresses.try_collect().await.map_err(io_error)?;
+        let all = list(|| self.handle.address().dump().execute()).await?;
         used.extend(all.iter().filter(|a| a.header.family == AddressFamily::Inet).filter_map(|message| {
             let address = message.attributes.iter().find_map(|attribute| match attribute {
                 AddressAttribute::Address(std::net::IpAddr::V4(address)) => Some(*address),
@@ -100,8 +99,7 @@ impl HostNetwork {
     }
 
     async fn routes(&self) -> io::Result<Vec<RouteMessage>> {
-        let request = RouteMessageBuilder::<Ipv4Addr>::new().build();
-        self.handle.route().get(request).execute().try_collect().await.map_err(io_error)
+        list(|| self.handle.route().dump().match_family(AddressFamily::Inet).execute()).await
     }
 
     /// Returns the smallest packet size of all uplinks, or the default without an uplink.
@@ -122,9 +120,9 @@ impl HostNetwork {
         // filter rule.
         write_sysctl(&format!("ipv6/conf/{name}/disable_ipv6"), "1")?;
         let tap = self.interface(name).await?.ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))?;
-        let added = self.handle.address().add(tap.index, address.addr().into(), address.prefix_len()).execute();
+        let added = self.handle.address().add_ip(tap.index, address.addr().into(), address.prefix_len()).execute();
         added.await.map_err(io_error)?;
-        let up = LinkUnspec::new_with_index(tap.index).mtu(mtu).up().build();
+        let up = LinkUnspec::new_with_ifindex(tap.index).mtu(mtu).up().build();
         self.handle.link().set(up).execute().await.map_err(io_error)?;
         self.wait_until_closed(name).await
     }
@@ -144,7 +142,7 @@ impl HostNetwork {
     /// Removes an interface. Succeeds if it does not exist.
     pub(super) async fn remove(&self, name: &str) -> io::Result<()> {
         let Some(found) = self.interface(name).await? else { return Ok(()) };
-        match self.handle.link().del(found.index).execute().await.map_err(io_error) {
+        match self.handle.link().del_ifindex(found.index).execute().await.map_err(io_error) {
             Err(error) if is_missing_device(&error) => Ok(()),
             other => other,
         }
@@ -172,7 +170,7 @@ const ESRCH: i32 = 3;
 const EEXIST: i32 = 17;
 
 fn unreachable(network: Ipv4Net) -> RouteMessage {
-    let route = RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(network.network(), network.prefix_len());
+    let route = RouteMessageBuilder::<Ipv4Addr>::new_static().destination_prefix(network.network(), network.prefix_len());
     route.kind(RouteType::Unreachable).build()
 }
 
@@ -189,7 +187,7 @@ fn interface(message: &LinkMessage) -> Option<Interface> {
         match attribute {
             LinkAttribute::IfName(name) => found.name.clone_from(name),
             LinkAttribute::Mtu(mtu) => found.mtu = *mtu,
-            LinkAttribute::Carrier(carrier) => found.carrier = *carrier != 0,
+            LinkAttribute::Carrier(carrier) => found.carrier = *carrier,
             LinkAttribute::Stats64(stats) => found.bytes = (stats.rx_bytes, stats.tx_bytes),
             _ => {}
         }
@@ -214,13 +212,6 @@ fn route(message: &RouteMessage) -> Option<UsedNetwork> {
     // These routes belong to an address, which is found separately.
     let counts = network.prefix_len() > 0 && !matches!(kind, RouteType::Broadcast | RouteType::Multicast | RouteType::Local);
     counts.then_some(UsedNetwork { network, interface: interface_of(message), unreachable: kind == RouteType::Unreachable })
-}
-
-fn io_error(error: rtnetlink::Error) -> io::Error {
-    match error {
-        rtnetlink::Error::NetlinkError(message) => message.to_io(),
-        other => io::Error::other(other.to_string()),
-    }
 }
 
 fn is_missing_device(error: &io::Error) -> bool {

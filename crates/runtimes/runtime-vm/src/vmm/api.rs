@@ -149,7 +149,7 @@ impl VmmApi {
 }
 
 fn request(call: &'static str, method: Method, body: Option<&Value>) -> Result<Request<Full<Bytes>>, VmmApiError> {
-    let body = body.map(ToString::to_string).unwrap_or_default();
+    let body = body.map_or_default(ToString::to_string);
     let request = Request::builder().method(method).uri(format!("/api/v1/{call}")).header(header::HOST, "localhost");
     let request = if body.is_empty() { request } else { request.header(header::CONTENT_TYPE, "application/json") };
     request.body(Full::from(body)).map_err(|error| VmmApiError::InvalidReply { call, cause: error.to_string() })

@@ -109,7 +109,7 @@ impl Vmm {
     fn ask(&self, method: &str, what: &str, body: Option<&Value>) -> std::io::Result<String> {
         let mut stream = UnixStream::connect(self.dir.path().join("api"))?;
         stream.set_read_timeout(Some(DEADLINE))?;
-        let body = body.map(Value::to_string).unwrap_or_default();
+        let body = body.map_or_default(Value::to_string);
         let kind = if body.is_empty() { "" } else { "Content-Type: application/json\r\n" };
         let length = body.len();
         write!(stream, "{method} /api/v1/{what} HTTP/1.1\r\nHost: vmm\r\n{kind}Content-Length: {length}\r\n\r\n{body}")?;

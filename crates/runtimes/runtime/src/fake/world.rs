@@ -113,7 +113,7 @@ impl World {
     }
 
     pub(super) fn volumes(&self, instance: InstanceId) -> AnonymousVolumes {
-        self.instances.get(&instance).map(|found| found.volumes.clone()).unwrap_or_default()
+        self.instances.get(&instance).map_or_default(|found| found.volumes.clone())
     }
 
     /// Starts an instance.

@@ -216,7 +216,7 @@ impl Drop for Server {
         if std::thread::panicking() {
             let journal =
                 self.run("journalctl --no-pager --quiet --output short-precise -n 60 -u 'ring-*'; journalctl -k -q -g Killed");
-            crate::report::line(&format!("journal of {}:\n{}", self.name, journal.map(|done| done.stdout).unwrap_or_default()));
+            crate::report::line(&format!("journal of {}:\n{}", self.name, journal.map_or_default(|done| done.stdout)));
             // A server that no longer answers has its last words only here.
             crate::report::line(&format!("console of {}:\n{}", self.name, self.console()));
         }

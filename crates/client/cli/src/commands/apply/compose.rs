@@ -35,7 +35,7 @@ impl ComposeFiles {
 
     /// All relative paths start at the first file, as in Compose.
     pub(crate) fn of(files: Vec<Input>) -> Self {
-        Self { folder: files.first().map(|first| first.folder.clone()).unwrap_or_default(), files }
+        Self { folder: files.first().map_or_default(|first| first.folder.clone()), files }
     }
 
     pub(crate) fn load(&self, selection: &Selection<'_>) -> Result<Loaded, CliError> {

@@ -68,7 +68,7 @@ pub(super) fn file_names(paths: &[String]) -> Vec<String> {
 }
 
 fn set_name(manifest: &mut Manifest, name: &Name) -> Result<(), CliError> {
-    let (on_failure, watch) = manifest.release.as_ref().map(|old| (old.on_failure, old.watch)).unwrap_or_default();
+    let (on_failure, watch) = manifest.release.as_ref().map_or_default(|old| (old.on_failure, old.watch));
     manifest.release = Some(ReleasePolicy { name: name.clone(), on_failure, watch });
     manifest.check_entries().map_err(|error| CliError::in_file(&format!("manifest with --release {name}"), error))
 }

@@ -84,7 +84,7 @@ fn skipped_summary(jobs: usize, failed: usize) -> String {
 fn skipped_note(job: &Deployment) -> String {
     let name = job.full_name();
     let at = job.exit_status.as_ref().and_then(|exit| exit.finished_at).unwrap_or(job.updated_at);
-    let end = Some(exit_summary(job)).filter(|end| !end.is_empty()).map(|end| format!(": {end}")).unwrap_or_default();
+    let end = Some(exit_summary(job)).filter(|end| !end.is_empty()).map_or_default(|end| format!(": {end}"));
     format!(
         "job {name} did not run again, because it is unchanged. Its last run {} at {}{end}.\n\
          hint: run it again with: ring deployment rerun {name}, or apply with --rerun",

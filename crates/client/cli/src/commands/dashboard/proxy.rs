@@ -128,7 +128,7 @@ impl Proxy {
             ));
         };
         let (relay, body) = (self.relay.clone(), body.to_bytes());
-        let target = parts.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
+        let target = parts.uri.path_and_query().map_or_default(ToString::to_string);
         // The task continues if the page cancels its request. Otherwise each request would wait for the same dead control node.
         let sent = tokio::spawn(async move { relay.send(parts.method, &target, &parts.headers, body).await });
         sent.await.map_err(gateway_error)?.map_err(|error| match error {

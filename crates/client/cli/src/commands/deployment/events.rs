@@ -78,7 +78,7 @@ fn line(event: &DeploymentEvent, format: Format) -> Result<String, CliError> {
             .map(|text| text.trim_end().to_owned())
             .map_err(|error| CliError::Format("YAML", error.to_string())),
         Format::Table | Format::Wide | Format::Name => {
-            let node = event.node.as_deref().map(|name| format!(" [{name}]")).unwrap_or_default();
+            let node = event.node.as_deref().map_or_default(|name| format!(" [{name}]"));
             Ok(format!("{} {} {}{node} {}", format_time(event.timestamp), event.level, event.kind, event.message))
         }
     }

@@ -154,7 +154,7 @@ fn instances(versions: &[Deployment]) -> impl Iterator<Item = &Instance> {
 /// `shop/db is stopping: 2 instances on host-1, host-2; SIGKILL follows 10s after SIGTERM`
 fn progress(deployment: &Deployment, versions: &[Deployment]) -> String {
     let live: Vec<_> = instances(versions).filter(|instance| instance.status.is_live()).collect();
-    let grace = deployment.stop_grace.map(|grace| format!("; SIGKILL follows {grace} after SIGTERM")).unwrap_or_default();
+    let grace = deployment.stop_grace.map_or_default(|grace| format!("; SIGKILL follows {grace} after SIGTERM"));
     let rest = if live.is_empty() { String::new() } else { format!(": {}{grace}", describe(&live)) };
     format!("{} is stopping{rest}", deployment.full_name())
 }

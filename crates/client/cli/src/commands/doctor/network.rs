@@ -25,7 +25,7 @@ pub(super) async fn check_network(
     let (mut checks, mut tests) = (Vec::new(), Vec::new());
     match host.and_then(|host| host.tunnels(data_dir)) {
         Some(Ok(status)) => {
-            let paths = to_model(host.map(|host| host.paths(data_dir)).unwrap_or_default());
+            let paths = to_model(host.map_or_default(|host| host.paths(data_dir)));
             tests.push(NodeTest { name: THIS_HOST.to_owned(), tunnels: Tunnels::new(THIS_HOST, status), paths });
             checks.push(summary(LOCAL, &tests));
         }

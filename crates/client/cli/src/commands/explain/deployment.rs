@@ -92,7 +92,7 @@ pub(crate) async fn last_lines(client: &Client, deployment: &Deployment, index: 
         lines.retain(|line| line.instance == instance);
     }
     let surplus = lines.len().saturating_sub(LAST_LINES as usize);
-    let label = index.map(|index| format!("index {index} | ")).unwrap_or_default();
+    let label = index.map_or_default(|index| format!("index {index} | "));
     lines.into_iter().skip(surplus).map(|line| format!("{label}{}", line.line)).collect()
 }
 
@@ -126,7 +126,7 @@ pub(crate) async fn failed_probes(client: &Client, deployment: &Deployment) -> V
 pub(crate) fn row(deployment: &Deployment, old: u32, width: usize) -> String {
     let replicas = match deployment.kind {
         Kind::Worker => format!("{}/{}", deployment.ready_replicas, deployment.desired_replicas),
-        Kind::Job => deployment.indexes.map(indexes::progress).unwrap_or_default(),
+        Kind::Job => deployment.indexes.map_or_default(indexes::progress),
     };
     let reason = deployment.message.iter().cloned();
     let nodes = Some(deployment.nodes().join(",")).filter(|nodes| !nodes.is_empty());
@@ -140,10 +140,10 @@ pub(crate) fn row(deployment: &Deployment, old: u32, width: usize) -> String {
 pub(crate) fn state_summary(deployment: &Deployment) -> String {
     let replicas = match deployment.kind {
         Kind::Worker => format!(", {} of {} ready", deployment.ready_replicas, deployment.desired_replicas),
-        Kind::Job => deployment.indexes.map(|counts| format!(", {}", indexes::progress(counts))).unwrap_or_default(),
+        Kind::Job => deployment.indexes.map_or_default(|counts| format!(", {}", indexes::progress(counts))),
     };
     let reason = deployment.message.clone().or_else(|| deployment.reason.map(|reason| in_words(reason.as_str())));
-    let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
+    let reason = reason.map_or_default(|reason| format!(": {reason}"));
     format!("{}{replicas}{reason}", deployment.status)
 }
 
@@ -175,7 +175,7 @@ fn describe_exit(exit: &ExitStatus) -> String {
     match (exit.signal, exit.code) {
         (Some(signal), _) if exit.oom_killed => parts.push(format!("out of memory, ended by signal {signal}")),
         (Some(signal), code) => {
-            let shell = code.map(|code| format!(" (exit code {code})")).unwrap_or_default();
+            let shell = code.map_or_default(|code| format!(" (exit code {code})"));
             parts.push(format!("ended by signal {signal}{shell}"));
         }
         (None, Some(code)) => parts.push(format!("exit code {code}")),

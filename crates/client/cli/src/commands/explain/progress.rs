@@ -183,8 +183,7 @@ impl ProgressLog {
             worker.conditions.contains(&Condition::Unhealthy) && self.milestones.insert((worker.id, Milestone::Unhealthy));
         let name = worker.full_name();
         let failing = worker.instances.iter().flat_map(|instance| &instance.failing_checks).next();
-        let cause =
-            failing.map(|one| format!(": {} check {} fails: {}", one.check_type, one.check, one.message)).unwrap_or_default();
+        let cause = failing.map_or_default(|one| format!(": {} check {} fails: {}", one.check_type, one.check, one.message));
         is_new.then(|| {
             format!(
                 "{name} is unhealthy, and can still recover{cause}; show more with: ring deployment health-checks {name} --latest"

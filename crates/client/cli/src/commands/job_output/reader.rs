@@ -101,7 +101,7 @@ impl Reader {
     async fn check_line(&self, line: &LogLine, received: &mut Received) -> Sent {
         received.gap = None;
         if line.gap {
-            let of_index = line.index.map(|index| format!(" of index {index}")).unwrap_or_default();
+            let of_index = line.index.map_or_default(|index| format!(" of index {index}"));
             let message = format!("older output{of_index} was deleted: the runtime limits its size");
             if received.last.is_some() {
                 self.report_loss(message).await?;
@@ -171,7 +171,7 @@ impl LineJoiner {
     /// Returns a complete line with its line break, or the beginning of a line that is too long to be buffered.
     fn add(&mut self, part: &LogLine) -> Option<Vec<u8>> {
         let exact = part.bytes.as_ref().and_then(|bytes| STANDARD.decode(bytes).ok());
-        let mut line = self.incomplete.remove(&(part.index, part.stream)).map(|(_, line)| line).unwrap_or_default();
+        let mut line = self.incomplete.remove(&(part.index, part.stream)).map_or_default(|(_, line)| line);
         if let Some(index) = part.index.filter(|_| line.is_empty()) {
             line.extend(format!("index {index} | ").bytes());
         }

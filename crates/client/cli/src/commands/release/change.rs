@@ -112,7 +112,7 @@ pub(super) async fn promote(client: &Client, args: Promote) -> Result<Reply, Cli
 fn return_heading(action: &str, history: &History, reply: &ReleaseReply) -> Vec<String> {
     let describe = |number: u64| history.kept.iter().find(|one| one.number == number).map_or_else(|| number.to_string(), origin);
     let created = reply.release.as_ref().filter(|release| release.number != reply.from);
-    let created = created.map(|release| format!(" creates release {}", release.number)).unwrap_or_default();
+    let created = created.map_or_default(|release| format!(" creates release {}", release.number));
     let target = reply.to.map_or_else(|| "no release, because none has succeeded; only running updates end".to_owned(), describe);
     vec![
         format!("{action} of {}{created}", history.newest.full_name()),
@@ -124,7 +124,7 @@ fn return_heading(action: &str, history: &History, reply: &ReleaseReply) -> Vec<
 /// `40: succeeded, created 2026-04-12 13:20:00 by alice: fix the cart`
 fn origin(release: &Release) -> String {
     let author = if release.author.is_empty() { String::new() } else { format!(" by {}", release.author) };
-    let note = release.note.lines().next().map(|line| format!(": {line}")).unwrap_or_default();
+    let note = release.note.lines().next().map_or_default(|line| format!(": {line}"));
     format!("{}: {}, created {}{author}{note}", release.number, release.status, format_time(release.created_at))
 }
 

@@ -24,9 +24,9 @@ pub(super) async fn run(client: &Client, reference: &str, args: &Run) -> Result<
     let source = find_serving(client, args.namespace.as_ref().map(Name::as_str), reference).await?;
     let created = client.run_from(source.id, &request(client, &source, args).await?).await?;
     let job = (created.id, format!("{}/{}", source.namespace, created.name));
-    let release = created.release.map(|number| format!(", release {number}")).unwrap_or_default();
+    let release = created.release.map_or_default(|number| format!(", release {number}"));
     let announce = |node: Option<&str>| {
-        let node = node.map(|node| format!(" on {node}")).unwrap_or_default();
+        let node = node.map_or_default(|node| format!(" on {node}"));
         print_note(&format!("job {} from {} (version {}{release}){node}", job.1, source.full_name(), source.id));
         created.warnings.iter().for_each(|warning| print_warning(warning));
     };

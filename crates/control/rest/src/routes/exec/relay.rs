@@ -234,7 +234,7 @@ async fn handle_frame(frame: Frame, input: &ExecSender, counts: &FlowControl<'_>
 
 /// Subtracts `messages`, or returns `None` if the counter is too small.
 fn subtract(from: &AtomicU32, messages: u32) -> Option<u32> {
-    from.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(messages)).ok()
+    from.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(messages)).ok()
 }
 
 fn protocol_error(what: &str) -> ExecEnd {

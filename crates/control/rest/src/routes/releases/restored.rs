@@ -25,11 +25,11 @@ pub(super) fn changes(before: &State, newest: &Release, preview: &ReleasePreview
     let updates = preview.outcome.deployments.iter().filter_map(|outcome| update(before, after, outcome));
     let withdrawn = newest.members.iter().filter_map(|member| withdrawn_job(before, after, member));
     let mut deployments: BTreeMap<_, _> = jobs.chain(updates).chain(withdrawn).map(|one| (one.name.clone(), one)).collect();
-    for left in restored.map(|release| left_members(after, release)).unwrap_or_default() {
+    for left in restored.map_or_default(|release| left_members(after, release)) {
         // A member that has left can also have a cancelled update, whose fields stay.
         deployments.entry(left.name.clone()).and_modify(|known| known.effect = left.effect).or_insert(left);
     }
-    for (name, warning) in restored.map(|release| not_restored(before, release)).unwrap_or_default() {
+    for (name, warning) in restored.map_or_default(|release| not_restored(before, release)) {
         deployments.entry(name).and_modify(|known| known.warnings.push(Warning::new(WarningKind::NotRestored, warning)));
     }
     let configs = restored.into_iter().flat_map(|release| after.release_configs(release));

@@ -99,7 +99,7 @@ async fn import_volume(
     let new = NewTransfer { request: &request, namespace: &namespace, name: &name, work: TransferWork::Import };
     let node = new.select_node(&state, query::value(&query, "node").as_deref(), None, Some(runtime))?;
     let StartedTransfer { state, transfer, .. } = new.start(&app, node).await?;
-    let volume = transfer.volumes.first().map(|copy| new_data(&transfer, copy)).unwrap_or_default();
+    let volume = transfer.volumes.first().map_or_default(|copy| new_data(&transfer, copy));
     let (id, start) =
         (transfer.id, stream_request(volume, Work::Import(NewData { runtime: runtime.to_string(), disk_bytes: 0 })));
     let opened = open(&app, &state, authorization, node, start, &format!("import volume '{namespace}/{name}'")).await;

@@ -230,7 +230,7 @@ impl Copies {
             _ => "is not outdated".to_owned(),
         };
         let describe = |(node, mark): &(NodeId, CopyMark)| {
-            let since = mark.since.map(|at| format!(" since {}", at.whole_seconds())).unwrap_or_default();
+            let since = mark.since.map_or_default(|at| format!(" since {}", at.whole_seconds()));
             format!(
                 "{:.8} on {}{since}{}",
                 mark.id.to_string(),

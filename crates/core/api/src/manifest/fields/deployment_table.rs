@@ -237,7 +237,7 @@ impl From<&Specification> for DeploymentFields {
             restart: RestartFields { on: spec.restart_on, policy: spec.restart },
             on_node_loss: (!is_default).then_some(spec.on_node_loss),
             replaces_anonymous: spec.kind == Kind::Worker && !spec.keep_anonymous,
-            parallel: spec.parallel.map(ParallelFields::from).unwrap_or_default(),
+            parallel: spec.parallel.map_or_default(ParallelFields::from),
             container: spec.container.as_deref().cloned().unwrap_or_default(),
             client_only: ClientOnly,
             spec: spec.clone(),

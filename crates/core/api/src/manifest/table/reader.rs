@@ -150,7 +150,7 @@ impl Reader {
             _ => None,
         };
         // With such a space after a key, YAML reads the key and its value as one text.
-        let hint = space.map(|space| format!("; the text contains {space}: use a plain space")).unwrap_or_default();
+        let hint = space.map_or_default(|space| format!("; the text contains {space}: use a plain space"));
         self.fail(at, node.line, Rule::Type, format_args!("expected {expected}, but found {}{hint}", node.kind()));
     }
 

@@ -53,7 +53,7 @@ impl OwnVariables {
                 values.insert(entry.key.clone(), value);
             }
         }
-        Self { values, entrypoint: deployment.get("entrypoint").map(words).unwrap_or_default() }
+        Self { values, entrypoint: deployment.get("entrypoint").map_or_default(words) }
     }
 }
 

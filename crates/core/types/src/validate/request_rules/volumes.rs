@@ -65,7 +65,7 @@ fn backup(spec: &Specification, policy: &BackupPolicy, fail: Fail<'_>) {
     if let Err(error) = Name::new(&policy.target) {
         fail("backup.target", Rule::Invalid, &format!("the name {error}: see `ring backup target list`"));
     }
-    for error in policy.times().map(|times| times.calendar_errors()).unwrap_or_default() {
+    for error in policy.times().map_or_default(|times| times.calendar_errors()) {
         match error {
             CalendarError::Cron(message) => fail("backup.schedule", Rule::Invalid, &message),
             CalendarError::Timezone(message) => fail("backup.timezone", Rule::Unknown, &message),

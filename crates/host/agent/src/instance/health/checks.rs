@@ -286,7 +286,7 @@ impl Check {
         }
         let subject =
             if self.of_route { "its route cannot connect".to_owned() } else { format!("health check {place} has not passed") };
-        Some(self.first_error.as_ref().map(|error| format!("{subject}: {error}")).unwrap_or_default())
+        Some(self.first_error.as_ref().map_or_default(|error| format!("{subject}: {error}")))
     }
 
     /// Time from the start of a probe to the next one.

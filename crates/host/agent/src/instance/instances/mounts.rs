@@ -79,7 +79,7 @@ impl Instances {
     }
 
     pub(crate) fn freeze_state(&self, instance: InstanceId) -> Arc<FreezeState> {
-        self.state().entries.get(&instance).map(|entry| Arc::clone(&entry.mailbox.freeze)).unwrap_or_default()
+        self.state().entries.get(&instance).map_or_default(|entry| Arc::clone(&entry.mailbox.freeze))
     }
 }
 

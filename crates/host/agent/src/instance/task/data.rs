@@ -54,7 +54,7 @@ impl InstanceTask {
     /// The references of the uploads that deployments still have. The claim can be older than the other assignments.
     pub(super) fn current_uploads(&self, assignment: &Assignment) -> BTreeSet<String> {
         let all = self.instances.upgrade().filter(|_| assignment.spec.volumes.iter().any(|mount| mount.upload.is_some()));
-        &all.map(|all| all.current_uploads(&assignment.spec.namespace)).unwrap_or_default() | &self.grant.other_uploads
+        &all.map_or_default(|all| all.current_uploads(&assignment.spec.namespace)) | &self.grant.other_uploads
     }
 
     pub(super) fn needs_volume_update(&self) -> bool {

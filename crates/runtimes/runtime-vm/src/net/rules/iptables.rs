@@ -76,7 +76,7 @@ impl Rules {
         let _ = writeln!(text, "-A {chain} ! -i {taps}+ -j RETURN");
         let _ = writeln!(text, "-A {chain} -m conntrack --ctstate RELATED,ESTABLISHED -j RETURN");
         for open in &self.published {
-            let address = open.address.map(|address| format!(" -d {address}")).unwrap_or_default();
+            let address = open.address.map_or_default(|address| format!(" -d {address}"));
             let _ = writeln!(text, "-A {chain}{address} -p {} --dport {} -j RETURN", open.protocol, open.port);
         }
         for server in self.direct_dns() {

@@ -72,7 +72,7 @@ impl Rules {
         }
         let _ = writeln!(text, "iifname != \"{taps}*\" accept\nct state established,related accept");
         for open in &self.published {
-            let address = open.address.map(|address| format!("ip daddr {address} ")).unwrap_or_default();
+            let address = open.address.map_or_default(|address| format!("ip daddr {address} "));
             let _ = writeln!(text, "{address}{} dport {} accept", open.protocol, open.port);
         }
         if let Some(servers) = set(self.direct_dns()) {

@@ -117,7 +117,7 @@ async fn start(
     let share = Share {
         tag: planned.tag.clone(),
         socket,
-        path: planned.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default(),
+        path: planned.file_name().map_or_default(|name| name.to_string_lossy().into_owned()),
         destination: planned.destination,
         read_only: planned.read_only,
         pid: process.pid,
@@ -305,7 +305,7 @@ fn pid_file(socket: &Path) -> PathBuf {
 
 /// Returns the end of a log for an error message.
 fn log_tail(log: &Path) -> String {
-    let text = fs::read(log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default();
+    let text = fs::read(log).map_or_default(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     let from = text.len().saturating_sub(LOG_TAIL);
     let from = (from..=text.len()).find(|at| text.is_char_boundary(*at)).unwrap_or(text.len());
     let end = text[from..].trim();

@@ -191,7 +191,7 @@ async fn distinct_builds(
     for local in &loaded.local.builds {
         let mut build = local.build.clone();
         let spec = loaded.specs().find(|spec| FullName::of(spec) == local.deployment);
-        let current = deployed.deployment(&local.deployment).map(ring_api::model::Deployment::nodes).unwrap_or_default();
+        let current = deployed.deployment(&local.deployment).map_or_default(ring_api::model::Deployment::nodes);
         build.platform =
             build.platform.or_else(|| platform_for(&spec?.placement, &current, &nodes, &deployed.platforms).cloned());
         let known = builds.iter().position(|(other, _)| Build { tags: Vec::new(), ..other.clone() } == build);

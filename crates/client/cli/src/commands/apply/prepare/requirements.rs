@@ -106,7 +106,7 @@ fn check_inner_volumes(upload: &LocalUpload, loaded: &LoadedManifest, deployed: 
         if !deployed.has_volume(namespace, volume) {
             return Err(hidden_data(upload, inner, &format!("ring volume create {volume} -n {namespace}")));
         }
-        let mounts = deployed.deployment(&upload.deployment).map(|one| one.volumes.as_slice()).unwrap_or_default();
+        let mounts = deployed.deployment(&upload.deployment).map_or_default(|one| one.volumes.as_slice());
         let was_nested =
             mounts.iter().any(|old| old.source == inner && Path::new(&old.destination).starts_with(&upload.mount.destination));
         if was_nested && mounts.iter().any(|old| old.source == *volume) {

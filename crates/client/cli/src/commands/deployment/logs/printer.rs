@@ -80,7 +80,7 @@ impl Printer {
     /// Prints a line, and warns if the output before it is missing.
     pub(crate) fn line_after_warning(&mut self, line: LogLine) -> Result<(), CliError> {
         if line.gap {
-            let before = line.timestamp.map(|time| format!(" before {}", format_time(time))).unwrap_or_default();
+            let before = line.timestamp.map_or_default(|time| format!(" before {}", format_time(time)));
             let (instance, node) = (line.instance, &line.node);
             print_warning(&format!(
                 "output of instance {instance} on node '{node}'{before} was deleted: the runtime limits its size"
@@ -176,7 +176,7 @@ impl Printer {
         if partial {
             let last = all.len() - all.len().min(3);
             let cut = (last..all.len()).find(|at| is_partial_character(&all[*at..]));
-            self.character = cut.map(|at| all.split_off(at)).unwrap_or_default();
+            self.character = cut.map_or_default(|at| all.split_off(at));
         }
         String::from_utf8_lossy(&all).into_owned()
     }

@@ -51,9 +51,9 @@ fn line(request: &LoggedRequest) -> String {
     let text = |value: &Option<String>| value.clone().unwrap_or_default();
     let status = request.status.map_or_else(|| "TCP".to_owned(), |status| status.to_string());
     let target = format!("{} {}{}", text(&request.method), text(&request.host), text(&request.path));
-    let attempts = request.attempts.map(|count| format!(", {count} attempts")).unwrap_or_default();
-    let error = request.error.as_ref().map(|error| format!(": {}", error.trim_end())).unwrap_or_default();
-    let instance = request.instance.map(|id| format!("/{}", short_id(id))).unwrap_or_default();
+    let attempts = request.attempts.map_or_default(|count| format!(", {count} attempts"));
+    let error = request.error.as_ref().map_or_default(|error| format!(": {}", error.trim_end()));
+    let instance = request.instance.map_or_default(|id| format!("/{}", short_id(id)));
     let (client, worker) = (text(&request.client), &request.deployment);
     let path = format!("{client} -> ingress {} -> {worker}{instance}{attempts}{error}", request.node);
     printable(&format!("{}  {status}  {:>6}  {}  {path}", format_time(request.time), latency(request.duration_ms), target.trim()))

@@ -184,6 +184,6 @@ fn parse_namespace(text: &str) -> Result<Name, CliError> {
 }
 
 fn gap_message(gap: &LogSearchGap) -> String {
-    let instance = gap.instance.map(|id| format!(" of instance {id}")).unwrap_or_default();
+    let instance = gap.instance.map_or_default(|id| format!(" of instance {id}"));
     format!("output{instance} on node '{}' is missing: {}", gap.node, gap.reason)
 }

@@ -77,7 +77,7 @@ pub(crate) fn load(project: &Project<'_>, options: &Options, report: &Report) ->
     let (mut all_env_files, env_files) = (resolver.env_files, [further_files, env_files.unwrap_or_default()].concat());
     all_env_files.retain(|included| env_files.iter().all(|own| own.path != included.path));
     all_env_files.extend(env_files);
-    let stored = discover::read_env_files(&all_env_files, &environment).map(|reader| reader.visible).unwrap_or_default();
+    let stored = discover::read_env_files(&all_env_files, &environment).map_or_default(|reader| reader.visible);
     let merged = Merged {
         inactive: inactive_services(&root, (project.profiles, &options.services), &variables),
         root,

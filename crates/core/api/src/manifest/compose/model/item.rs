@@ -163,7 +163,7 @@ impl Item {
 
     pub(crate) fn remove(&mut self, key: &str) -> Self {
         let Data::Map(entries) = &mut self.data else { return Self::default() };
-        entries.iter().position(|(name, _)| name == key).map(|at| entries.remove(at).1).unwrap_or_default()
+        entries.iter().position(|(name, _)| name == key).map_or_default(|at| entries.remove(at).1)
     }
 
     pub(crate) fn file(&self) -> Option<&File> {
@@ -180,7 +180,7 @@ impl Item {
     }
 
     pub(crate) fn finding(&self, reason: impl Into<String>) -> Finding {
-        let (file, line) = self.origin.as_ref().map(|origin| (origin.file.name.clone(), origin.line)).unwrap_or_default();
+        let (file, line) = self.origin.as_ref().map_or_default(|origin| (origin.file.name.clone(), origin.line));
         Finding { file, line, path: self.keys().join("."), reason: reason.into(), has_unset_variable: false }
     }
 }

@@ -52,7 +52,7 @@ fn report_hidden(cx: &Context<'_>, service: &Service<'_>, own: Variables) {
     let inner = outer.clone().overridden_by(own);
     for item in [&service["command"], &service["entrypoint"], &service["healthcheck"]["test"]].into_iter().flat_map(Item::scalars)
     {
-        let template = item.text().map(Text::template).unwrap_or_default();
+        let template = item.text().map_or_default(Text::template);
         if expand(&template, &inner) != expand(&template, outer) {
             let reason = "a manifest takes a variable of this command from the environment of the service, which has another \
                           value: rename one of the two variables";

@@ -103,7 +103,7 @@ impl Tx<'_> {
         self.emit(WebhookEvent {
             before: release.ended_at.map(|_| before.to_string()),
             after: Some(release.status.to_string()),
-            reason: release.rollback_to.map(|_| "rollback".to_owned()).unwrap_or_default(),
+            reason: release.rollback_to.map_or_default(|_| "rollback".to_owned()),
             message,
             ..WebhookEvent::new(HookKind::ReleaseStatusChanged, HookObject::Release { namespace, name, number })
         });
