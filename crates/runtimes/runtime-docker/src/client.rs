@@ -7,7 +7,6 @@ use std::time::Duration;
 use bollard::errors::Error;
 use bollard::models::ImageInspect;
 use bollard::{API_DEFAULT_VERSION, ClientVersion, Docker};
-use hyper::Uri;
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
 use ring_support::lock;
 use tokio::time::timeout;
@@ -76,10 +75,10 @@ impl Client {
             if self.engine() == Engine::Docker {
                 return docker.negotiate_version().await;
             }
-            with_version(docker.clone()).ping().await.map(|_| docker)
+            with_hidden_login(docker.clone()).ping().await.map(|_| docker)
         };
         let negotiated = timeout(REQUEST_TIMEOUT / 2, negotiate).await;
-        let docker = with_version(negotiated.map_err(|_| self.timed_out())?.map_err(|error| self.unavailable(&error))?);
+        let docker = with_hidden_login(negotiated.map_err(|_| self.timed_out())?.map_err(|error| self.unavailable(&error))?);
         *lock(&self.connected) = Some(docker.clone());
         Ok(docker)
     }
@@ -161,40 +160,14 @@ impl Client {
     }
 }
 
-/// Adds the negotiated version to the path of every request, because bollard 0.21 omits it. The engine would then answer with its
-/// newest version, which this program may not support.
-fn with_version(docker: Docker) -> Docker {
-    let version = docker.client_version();
-    docker.with_request_modifier(move |mut request| {
-        if let Some(uri) = versioned(request.uri(), version) {
-            *request.uri_mut() = uri;
-        }
+/// Keeps the login for a registry out of the logs of libraries.
+fn with_hidden_login(docker: Docker) -> Docker {
+    docker.with_request_modifier(|mut request| {
         if let Some(header) = request.headers_mut().get_mut(LOGIN) {
-            let written = url_safe(header.as_bytes());
-            if let Ok(value) = written.as_slice().try_into() {
-                *header = value;
-            }
             header.set_sensitive(true);
         }
         request
     })
-}
-
-fn versioned(uri: &Uri, version: ClientVersion) -> Option<Uri> {
-    let mut parts = uri.clone().into_parts();
-    parts.path_and_query = Some(format!("/v{version}{}", parts.path_and_query?).parse().ok()?);
-    Uri::from_parts(parts).ok()
-}
-
-/// Converts a login to the URL-safe alphabet, because engines ignore other logins. The library writes the standard alphabet,
-/// which differs for some passwords with `?`, `>` or `~`.
-fn url_safe(base64: &[u8]) -> Vec<u8> {
-    let letter = |byte: &u8| match byte {
-        b'+' => b'-',
-        b'/' => b'_',
-        other => *other,
-    };
-    base64.iter().map(letter).collect()
 }
 
 /// HTTP status of the engine's error response.
@@ -237,11 +210,6 @@ fn is_broken(error: &Error) -> bool {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_login_is_encoded_as_url_safe_base64() {
-        assert_eq!(url_safe(b"e+J/=="), b"e-J_==");
-    }
-
     #[tokio::test]
     async fn an_engine_that_is_down_is_reported_in_a_sentence() {
         let dir = tempfile::tempdir().unwrap();
@@ -250,13 +218,5 @@ mod tests {
         let client = Client::new(DockerConfig { host: Some(address.clone()), ..DockerConfig::default() });
         let error = client.connect().await.unwrap_err();
         assert_eq!(error.message, format!("docker does not answer at {address}: Connection refused"));
-    }
-
-    #[test]
-    fn every_request_names_the_negotiated_version() {
-        let version = ClientVersion { major_version: 1, minor_version: 44 };
-        let path = |uri: &str| versioned(&uri.parse().unwrap(), version).unwrap().to_string();
-        assert_eq!(path("http://10.0.0.1:2375/containers/json?all=true"), "http://10.0.0.1:2375/v1.44/containers/json?all=true");
-        assert_eq!(path("unix://2f72756e/_ping"), "unix://2f72756e/v1.44/_ping");
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bollard::Docker;
 use bollard::container::LogOutput;
 use bollard::errors::Error;
-use bollard::models::{ContainerInspectResponse, ContainerSummary};
+use bollard::models::{ContainerInspectResponse, ContainerStateStatusEnum, ContainerSummary, ContainerSummaryStateEnum};
 use bollard::query_parameters::{ListContainersOptions, LogsOptions};
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -118,21 +118,28 @@ impl Containers {
 
     /// Inspects a container by its id or name. Returns an outer error when the engine is unavailable.
     pub(crate) async fn inspect_container(&self, id: &str) -> Result<Result<ContainerInspectResponse, Error>, RuntimeError> {
-        self.read_states(|docker| async move { docker.inspect_container(id, None).await }).await
+        let is_stopped = |container: &ContainerInspectResponse| {
+            container.state.as_ref().is_some_and(|state| state.status == Some(ContainerStateStatusEnum::STOPPED))
+        };
+        self.read_states(|docker| async move { docker.inspect_container(id, None).await }, is_stopped).await
     }
 
-    /// Requests containers, and repeats the request while one of them is exiting.
-    async fn read_states<T, Answer>(&self, call: impl Fn(Docker) -> Answer) -> Result<Result<T, Error>, RuntimeError>
+    /// Requests containers, and repeats the request while one of them is exiting. Podman calls that state `stopped`.
+    async fn read_states<T, Answer>(
+        &self,
+        call: impl Fn(Docker) -> Answer,
+        is_stopped: impl Fn(&T) -> bool,
+    ) -> Result<Result<T, Error>, RuntimeError>
     where
         Answer: Future<Output = Result<T, Error>>,
     {
         let deadline = Instant::now() + CLEANUP_TIMEOUT;
         loop {
             let request = self.client.request(&call).await?;
-            match request {
-                Err(error) if is_exiting(&error) && Instant::now() < deadline => sleep(Duration::from_millis(50)).await,
-                answer => return Ok(answer),
+            if !request.as_ref().map_or_else(is_exiting, &is_stopped) || Instant::now() >= deadline {
+                return Ok(request);
             }
+            sleep(Duration::from_millis(50)).await;
         }
     }
 
@@ -158,7 +165,10 @@ impl Containers {
         limit: Option<i32>,
     ) -> Result<Vec<ContainerSummary>, RuntimeError> {
         let options = &ListContainersOptions { all: true, limit, filters: Some(filters), ..ListContainersOptions::default() };
-        let listed = self.read_states(|docker| async move { docker.list_containers(Some(options.clone())).await }).await?;
+        let has_stopped =
+            |all: &Vec<ContainerSummary>| all.iter().any(|one| one.state == Some(ContainerSummaryStateEnum::STOPPED));
+        let listed =
+            self.read_states(|docker| async move { docker.list_containers(Some(options.clone())).await }, has_stopped).await?;
         listed.map_err(|error| self.failed("the containers of this host", &error))
     }
 
