@@ -7,11 +7,14 @@ use async_trait::async_trait;
 use ring_types::{ClusterId, ClusterIncarnation, MemberId};
 use tonic::transport::Channel;
 
+use crate::Cipher;
+
 /// Identity, data directory and timeouts of a member.
 #[derive(Clone, Debug)]
 pub struct StoreConfig {
     /// Data directory, for this store only. It is created if it does not exist.
     pub data_dir: PathBuf,
+    pub cipher: Cipher,
     /// The cluster of the member.
     pub cluster: ClusterId,
     /// Raft id of the member. It is never reused.
@@ -32,9 +35,17 @@ pub struct StoreConfig {
 
 impl StoreConfig {
     /// A configuration with default timeouts.
-    pub fn new(data_dir: impl Into<PathBuf>, cluster: ClusterId, member: MemberId, name: &str, address: &str) -> Self {
+    pub fn new(
+        data_dir: impl Into<PathBuf>,
+        cipher: Cipher,
+        cluster: ClusterId,
+        member: MemberId,
+        name: &str,
+        address: &str,
+    ) -> Self {
         Self {
             data_dir: data_dir.into(),
+            cipher,
             cluster,
             member,
             name: name.to_owned(),

@@ -87,6 +87,14 @@ pub enum StoreError {
         /// The reason.
         cause: String,
     },
+    /// Another key has encrypted the data.
+    #[error(
+        "the secret key does not fit the data in {path}: set RING_SECRET_KEY to the key of this cluster, or restore the file secret-key"
+    )]
+    WrongKey {
+        /// The data directory.
+        path: PathBuf,
+    },
     /// The configuration is invalid.
     #[error("invalid store configuration: {cause}")]
     Config {

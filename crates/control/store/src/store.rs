@@ -43,7 +43,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::NotEmpty`] if the directory already has a cluster, and all errors of starting a store.
     pub async fn create(config: StoreConfig, connector: Arc<dyn PeerConnector>, bootstrap: Command) -> Result<Self, StoreError> {
-        let dir = DataDir::lock(&config.data_dir)?;
+        let dir = DataDir::lock(&config.data_dir, &config.cipher)?;
         dir.begin_cluster(config.cluster, config.member)?;
         let root = config.data_dir.clone();
         let replica = Replica::start(dir, config, connector).await?;
@@ -69,7 +69,7 @@ impl Store {
     /// # Errors
     /// If the directory is in use, belongs to another member, needs an [`Upgrade`], has a newer format or is damaged.
     pub async fn open(config: StoreConfig, connector: Arc<dyn PeerConnector>) -> Result<Self, StoreError> {
-        let dir = DataDir::lock(&config.data_dir)?;
+        let dir = DataDir::lock(&config.data_dir, &config.cipher)?;
         dir.claim(config.cluster, config.member)?;
         if Upgrade::is_needed(&config.data_dir)? {
             return Err(StoreError::Migration { path: config.data_dir, cause: "the upgrade has not run".to_owned() });
@@ -128,7 +128,7 @@ impl Store {
     pub fn backup(&self, at: Timestamp, release: &str, out: impl Write) -> io::Result<()> {
         let (state, last) = self.replica.view.state_with_position();
         let last = last.ok_or_else(|| io::Error::other("this control node has no state yet"))?;
-        write_backup(out, &state, last, at, release)
+        write_backup(out, &self.replica.config.cipher, &state, last, at, release)
     }
 
     /// The local state and all later changes.

@@ -210,7 +210,8 @@ pub(super) fn recover(settings: &NodeSettings, args: &ClusterRecover) -> ExitCod
 }
 
 fn recover_cluster(settings: &NodeSettings, args: &ClusterRecover) -> Result<(), Failure> {
-    let recovery = Recovery::open(&settings.paths.data_dir).map_err(|error| failure(&error))?;
+    let recovery =
+        Recovery::open(&settings.paths.data_dir, &node_settings(settings).map_err(plain)?).map_err(|error| failure(&error))?;
     let plan = recovery.plan();
     for line in plan_lines(&plan) {
         if args.dry_run {

@@ -98,7 +98,8 @@ impl CopyCheck<'_> {
             return None;
         }
         // The start of the store reports damaged files.
-        let store = OfflineStore::open(&store_dir(self.files.data_dir()), self.record.cluster, self.member.id).ok()?;
+        let cipher = super::init::store_cipher(&super::host::secret_key(self.files, &self.options.settings).ok()?);
+        let store = OfflineStore::open(&store_dir(self.files.data_dir()), &cipher, self.record.cluster, self.member.id).ok()?;
         let (_, last) = store.last();
         (last < acknowledged).then(|| {
             format!(

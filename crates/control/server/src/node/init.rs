@@ -9,7 +9,7 @@ use ring_ca::tls::HostTls;
 use ring_ca::{ids, keyring};
 use ring_rest::hash_password;
 use ring_state::{Bootstrap, Command, Reply};
-use ring_store::{Store, StoreConfig};
+use ring_store::{Cipher, Store, StoreConfig};
 use ring_types::network::AddressPlan;
 use ring_types::{ClusterId, ClusterIncarnation, KeyId, MemberId, Name, NodeId, RequestId, UserId};
 use uuid::Uuid;
@@ -80,8 +80,8 @@ pub async fn init(options: InitOptions) -> Result<(ControlNode, Option<Zeroizing
     let bootstrap = create_authority(&options, &files, &record, &secret)?;
     let (bootstrap, password) = set_admin_password(bootstrap, options.admin_password.clone())?;
     let tls = HostTls::load(&files)?;
+    let mut config = store_config(&options.data_dir, &record, &secret);
     let builder = ControlNodeBuilder::new(record.clone(), files.clone(), secret, tls, options.settings.clone())?;
-    let mut config = store_config(&options.data_dir, &record);
     (config.timing, config.compaction) = (options.settings.timing, options.settings.compaction);
     let store = builder.open_store(|connector| Store::create(config, connector, Command::Bootstrap(bootstrap))).await?;
     if let Some(plan) = options.address_plan {
@@ -173,11 +173,18 @@ pub(super) fn generate_password() -> Zeroizing<String> {
     Zeroizing::new(hex::encode(rand::random::<[u8; 12]>()))
 }
 
-pub(super) fn store_config(data_dir: &std::path::Path, record: &HostRecord) -> StoreConfig {
+pub(super) fn store_cipher(secret: &SecretKey) -> Cipher {
+    Cipher::new(&Zeroizing::new(secret.derive(&[b"ring/store"])))
+}
+
+pub(super) fn store_config(data_dir: &std::path::Path, record: &HostRecord, secret: &SecretKey) -> StoreConfig {
     let member = record.member.as_ref();
     let (id, address) = member.map_or((FIRST_MEMBER, ""), |m| (m.id, m.address.as_str()));
     let name = member.map_or(record.name.as_str(), |m| m.name.as_str());
-    StoreConfig { generation: record.generation, ..StoreConfig::new(store_dir(data_dir), record.cluster, id, name, address) }
+    StoreConfig {
+        generation: record.generation,
+        ..StoreConfig::new(store_dir(data_dir), store_cipher(secret), record.cluster, id, name, address)
+    }
 }
 
 async fn commit(store: &Store, request: RequestId, command: Command) -> Result<(), NodeError> {

@@ -45,11 +45,12 @@ impl Recovery {
     /// # Errors
     /// [`NodeError`] when the control node runs, its data is damaged, or it is the only control node. Data of an agent is an
     /// error too.
-    pub fn open(data_dir: &Path) -> Result<Self, NodeError> {
+    pub fn open(data_dir: &Path, settings: &super::Settings) -> Result<Self, NodeError> {
         let files = HostFiles::new(data_dir);
         let record = files.record()?.ok_or_else(|| NodeError::NotJoined(data_dir.to_owned()))?;
         let member = record.member.clone().ok_or_else(|| NodeError::NotControl(data_dir.to_owned()))?;
-        let store = OfflineStore::open(&store_dir(data_dir), record.cluster, member.id)?;
+        let cipher = super::init::store_cipher(&super::host::secret_key(&files, settings)?);
+        let store = OfflineStore::open(&store_dir(data_dir), &cipher, record.cluster, member.id)?;
         let known = store.state.member(member.id).map(|known| known.state);
         if known != Some(MemberState::Active) {
             return Err(NodeError::CannotRecover { id: member.id, why: "its data shows that it is not a voter" });

@@ -12,7 +12,7 @@ use ring_state::{
     AuditContext, AuditedCommand, Command, EnrolNode, HostCommand, JoinRole, JoinToken, KeyDigest, NewIncarnation, ReplaceNode,
     State,
 };
-use ring_store::{Backup, BackupSummary, Store, read_backup, restore_backup, wall_clock};
+use ring_store::{Backup, BackupError, BackupSummary, Store, read_backup, restore_backup, wall_clock};
 use ring_types::{ClusterIncarnation, JoinTokenId, Name, NodeId, Span};
 use uuid::Uuid;
 
@@ -87,7 +87,10 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreResult, NodeError> {
         return Err(NodeError::IncompleteCluster(options.data_dir.clone()));
     }
     let requested = resolve_name(options.name.as_deref())?;
-    let backup = read_backup(&options.file)?;
+    let backup = read_backup(&options.file, &super::init::store_cipher(&options.key)).map_err(|error| match error {
+        BackupError::WrongKey { .. } => NodeError::SnapshotKey,
+        other => other.into(),
+    })?;
     let former = former_node(options, &backup.state, &requested)?;
     let name = former.and_then(|id| backup.state.last_node_name(id)).cloned().unwrap_or(requested);
     let (authority, without_hosts) = (authority(&backup, &options.key)?, options.hosts_lost || options.drill);
@@ -118,7 +121,7 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreResult, NodeError> {
         set_foreign_ledger_aside(&options.data_dir, node)?;
     }
     let (summary, generation, images) = (backup.summary.clone(), record.generation, backup.state.images().count());
-    restore_backup(&store_config(&options.data_dir, &record), backup, commands, wall_clock())?;
+    restore_backup(&store_config(&options.data_dir, &record, &options.key), backup, commands, wall_clock())?;
     files.write_record(&record)?;
     Ok(RestoreResult { summary, generation, member, continues_node: former.is_some(), images, join_commands })
 }

@@ -89,9 +89,14 @@ impl StartingNode {
         let advertise = member.address.parse().map_err(|_| NodeError::Advertise(format!("'{}'", member.address)))?;
         let ports = Ports::bind(cluster_listen(advertise), member.api_listen)?;
         let secret = secret_key(&files, &options.settings)?;
+        // A new member has no data that could show a wrong key, and would encrypt its log with it.
+        let is_new = ring_store::Store::owner(&super::host::store_dir(&options.data_dir))?.is_none();
+        if is_new && files.secret_key()?.is_some_and(|received| received != secret) {
+            return Err(NodeError::WrongSecretKey(files.secret_key_path()));
+        }
+        let mut config = store_config(&options.data_dir, &record, &secret);
         let builder =
             ControlNodeBuilder::new(record.clone(), files.clone(), secret, HostTls::load(&files)?, options.settings.clone())?;
-        let mut config = store_config(&options.data_dir, &record);
         (config.timing, config.compaction) = (options.settings.timing, options.settings.compaction);
         let api = match builder.prepare_upgrade(&config).await? {
             Some(upgrade) => ApiPort::AfterUpgrade(upgrade, member.api_listen),

@@ -9,7 +9,7 @@ use ring_support::files::{self, missing_ok};
 use ring_types::{ClusterId, DataFormat, MemberId};
 
 use crate::disk::sync_marker;
-use crate::{Identity, StoreError};
+use crate::{Cipher, Identity, StoreError};
 
 const FORMAT: u32 = DataFormat::CURRENT.0;
 
@@ -25,13 +25,14 @@ const LOCK_RETRY: Duration = Duration::from_millis(10);
 #[derive(Debug)]
 pub(crate) struct DataDir {
     root: PathBuf,
+    pub(crate) cipher: Cipher,
     // Dropping the file releases the lock.
     _lock: File,
 }
 
 impl DataDir {
     /// Locks a directory. It is created if it does not exist.
-    pub(crate) fn lock(root: &Path) -> Result<Self, StoreError> {
+    pub(crate) fn lock(root: &Path, cipher: &Cipher) -> Result<Self, StoreError> {
         if !root.exists() {
             fs::create_dir_all(root).map_err(|e| storage_error("create", root, &e))?;
             root.parent().filter(|parent| !parent.as_os_str().is_empty()).map_or(Ok(()), sync_dir)?;
@@ -42,7 +43,7 @@ impl DataDir {
         let deadline = Instant::now() + LOCK_TIMEOUT;
         loop {
             match lock.try_lock() {
-                Ok(()) => return Ok(Self { root: root.to_owned(), _lock: lock }),
+                Ok(()) => return Ok(Self { root: root.to_owned(), cipher: cipher.clone(), _lock: lock }),
                 Err(TryLockError::WouldBlock) if Instant::now() < deadline => thread::sleep(LOCK_RETRY),
                 Err(TryLockError::WouldBlock) => return Err(StoreError::Locked { path: root.to_owned() }),
                 Err(TryLockError::Error(e)) => return Err(storage_error("lock", &path, &e)),
@@ -191,8 +192,8 @@ mod tests {
     #[test]
     fn a_directory_belongs_to_one_member_and_one_process() {
         let root = tempfile::tempdir().unwrap();
-        let dir = DataDir::lock(root.path()).unwrap();
-        assert!(matches!(DataDir::lock(root.path()), Err(StoreError::Locked { .. })));
+        let dir = DataDir::lock(root.path(), &crate::Cipher::of_tests()).unwrap();
+        assert!(matches!(DataDir::lock(root.path(), &crate::Cipher::of_tests()), Err(StoreError::Locked { .. })));
         assert_eq!(identity(root.path()).unwrap(), None);
         dir.claim(cluster(1), MemberId(2)).unwrap();
         dir.claim(cluster(1), MemberId(2)).unwrap();
@@ -207,7 +208,7 @@ mod tests {
     #[test]
     fn an_unfinished_cluster_creation_is_restarted() {
         let root = tempfile::tempdir().unwrap();
-        let dir = DataDir::lock(root.path()).unwrap();
+        let dir = DataDir::lock(root.path(), &crate::Cipher::of_tests()).unwrap();
         dir.begin_cluster(cluster(1), MemberId(1)).unwrap();
         fs::create_dir(dir.database()).unwrap();
         assert_eq!(identity(root.path()).unwrap(), None, "the creation is incomplete");
@@ -220,7 +221,7 @@ mod tests {
     #[test]
     fn data_without_an_identity_is_not_modified() {
         let root = tempfile::tempdir().unwrap();
-        let dir = DataDir::lock(root.path()).unwrap();
+        let dir = DataDir::lock(root.path(), &crate::Cipher::of_tests()).unwrap();
         fs::create_dir(dir.database()).unwrap();
         fs::write(dir.database().join("CURRENT"), "").unwrap();
         for refused in [dir.begin_cluster(cluster(1), MemberId(1)), dir.claim(cluster(1), MemberId(1)).map(drop)] {
@@ -232,7 +233,7 @@ mod tests {
     #[test]
     fn a_missing_database_is_not_replaced_by_an_empty_one() {
         let root = tempfile::tempdir().unwrap();
-        let dir = DataDir::lock(root.path()).unwrap();
+        let dir = DataDir::lock(root.path(), &crate::Cipher::of_tests()).unwrap();
         dir.claim(cluster(1), MemberId(2)).unwrap();
         let claim = || dir.claim(cluster(1), MemberId(2));
         let file = |name: &str| dir.database().join(name);
@@ -251,7 +252,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let text = format!("format = {}\ncluster = {}\nmember = 1\n", FORMAT + 1, cluster(1));
         fs::write(root.path().join(IDENTITY), text).unwrap();
-        let dir = DataDir::lock(root.path()).unwrap();
+        let dir = DataDir::lock(root.path(), &crate::Cipher::of_tests()).unwrap();
         assert!(matches!(dir.claim(cluster(1), MemberId(1)), Err(StoreError::NewerFormat { .. })));
     }
 }

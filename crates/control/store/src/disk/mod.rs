@@ -5,10 +5,12 @@
 //! calls it, see [`flush`]. Async code adds its writes to the [`batch_queue`].
 
 pub(crate) mod batch_queue;
+pub(crate) mod cipher;
 pub(crate) mod failpoint;
 pub(crate) mod failure;
 pub(crate) mod flush;
 pub(crate) mod identity;
+pub(crate) mod row;
 pub(crate) mod sync_marker;
 
 use std::path::{Path, PathBuf};
@@ -18,18 +20,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use fail::fail_point;
 use prost::Message;
 use ring_proto::raft::v1 as wire;
-use ring_proto::rows;
-use ring_state::{Row, RowKey, State, Table};
+use ring_state::{Row, RowKey, State};
 use ring_types::Revision;
 use rocksdb::{
-    BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBRecoveryMode, DEFAULT_COLUMN_FAMILY_NAME, ErrorKind,
-    IteratorMode, LogLevel, Options, WriteBatch,
+    BlockBasedOptions, BottommostLevelCompaction, Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB,
+    DBRecoveryMode, DEFAULT_COLUMN_FAMILY_NAME, ErrorKind, FlushOptions, IteratorMode, LogLevel, Options, WriteBatch,
 };
 use tokio::sync::watch;
 
 use self::batch_queue::BatchQueue;
+use self::cipher::{Cipher, is_sealed};
 use self::failure::{Failure, ReportOrder};
 use self::identity::{DataDir, storage_error};
+use self::row::{EncodedRow, encoded_row, read_row, stored_key, stored_row};
 use self::sync_marker::SyncMarker;
 use crate::StoreError;
 use crate::lock::Mutex;
@@ -82,9 +85,6 @@ pub(crate) struct Loaded {
     pub(crate) membership: StoredMembership,
 }
 
-/// The number of its table and the bytes of a row, in any format.
-pub(crate) type EncodedRow = (u8, Vec<u8>);
-
 /// Rows in any format, with their position in the log.
 #[derive(Default)]
 pub(crate) struct EncodedRows {
@@ -127,7 +127,7 @@ impl Disk {
             let cause = format!("synced writes are missing: the database has {found} of {was_synced}");
             return Err(StoreError::Damaged { path, cause });
         }
-        Ok(Self {
+        let disk = Self {
             db,
             dir,
             marker: mark,
@@ -137,7 +137,19 @@ impl Disk {
             failure,
             report_order: ReportOrder::default(),
             closed: watch::channel(()).0,
-        })
+        };
+        if disk.has_other_key() { Err(StoreError::WrongKey { path: disk.dir.root().to_owned() }) } else { Ok(disk) }
+    }
+
+    /// A wrong key must not look like damage, because the remedy for damage is to delete the data.
+    fn has_other_key(&self) -> bool {
+        let first = |family| self.db.iterator_cf(family, IteratorMode::Start).map_while(Result::ok).take(2);
+        let sealed: Vec<_> = first(self.state()).chain(first(self.log())).filter(|(_, value)| is_sealed(value)).collect();
+        !sealed.is_empty() && sealed.iter().all(|(key, value)| self.cipher().open(key, value).is_err())
+    }
+
+    pub(crate) fn cipher(&self) -> &Cipher {
+        &self.dir.cipher
     }
 
     /// The receiver returns an error when another process can use the directory.
@@ -245,10 +257,10 @@ impl Disk {
         record.map(|record| applied_from(&record)).transpose().map_err(|e| self.unreadable(e))
     }
 
-    fn rows<T>(&self, read: fn(&[u8], &[u8]) -> Result<T, String>) -> Result<Vec<T>, StoreError> {
+    fn rows<T>(&self, read: impl Fn(&Cipher, &[u8], &[u8]) -> Result<T, String>) -> Result<Vec<T>, StoreError> {
         let rows = self.db.iterator_cf(self.state(), IteratorMode::Start).map(|item| {
             let (key, value) = item.map_err(|e| e.to_string())?;
-            read(&key, &value)
+            read(self.cipher(), &key, &value)
         });
         rows.collect::<Result<_, _>>().map_err(|e| self.unreadable(e))
     }
@@ -273,14 +285,27 @@ impl Disk {
         self.put_applied(&mut batch, Some(last), membership, state.revision());
         batch.delete_cf(self.meta(), REPLAY_END);
         crate::log::put_empty_log(self, &mut batch, last, vote);
-        self.write(batch).and_then(|()| self.flush()).map_err(|e| storage_error("write to", &self.dir.database(), &e))
+        let written = self.write(batch).and_then(|()| self.flush()).and_then(|()| self.drop_deleted());
+        written.map_err(|e| storage_error("write to", &self.dir.database(), &e))
+    }
+
+    /// Rewrites all files, because deleted values of an earlier format are readable in them.
+    fn drop_deleted(&self) -> std::io::Result<()> {
+        let families = FAMILIES.map(|(name, ..)| self.family(name));
+        self.db.flush_cfs_opt(&families, &FlushOptions::default()).map_err(|e| self.fail("write to", &e))?;
+        let mut options = CompactOptions::default();
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        for family in [self.log(), self.state()] {
+            self.db.compact_range_cf_opt(family, None::<&[u8]>, None::<&[u8]>, &options);
+        }
+        Ok(())
     }
 
     /// Adds a changed or deleted row to a batch.
     pub(crate) fn put_row(&self, batch: &mut WriteBatch, key: &RowKey, row: Option<&Row>) {
         let stored = stored_key(key);
         match row {
-            Some(row) => batch.put_cf(self.state(), stored, rows::encode_row(row)),
+            Some(row) => batch.put_cf(self.state(), &stored, stored_row(self.cipher(), &stored, row)),
             None => batch.delete_cf(self.state(), stored),
         }
     }
@@ -329,25 +354,6 @@ impl Disk {
         };
         batch.put_cf(self.meta(), APPLIED, record.encode_to_vec());
     }
-}
-
-/// The key of a row on disk and in snapshots: the number of its table and the encoded key.
-pub(crate) fn stored_key(key: &RowKey) -> Vec<u8> {
-    let mut stored = vec![key.table() as u8];
-    stored.extend(rows::encode_key(key));
-    stored
-}
-
-/// Decodes a row and checks its key.
-pub(crate) fn read_row(key: &[u8], value: &[u8]) -> Result<Row, String> {
-    let table = key.first().copied().and_then(Table::from_number);
-    let table = table.ok_or_else(|| format!("a row belongs to the unknown table {:?}", key.first()))?;
-    let row = rows::decode_row(table, value).map_err(|e| format!("a row of table {table:?}: {e}"))?;
-    if stored_key(&row.key()) == key { Ok(row) } else { Err(format!("a row of table {table:?} has the wrong key")) }
-}
-
-pub(crate) fn encoded_row(key: &[u8], value: &[u8]) -> Result<EncodedRow, String> {
-    Ok((*key.first().ok_or("a row has no key")?, value.to_vec()))
 }
 
 fn applied_from(record: &[u8]) -> Result<(Option<LogId>, StoredMembership, Revision), CodecError> {

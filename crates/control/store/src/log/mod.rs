@@ -83,7 +83,8 @@ impl LogStore {
         let disk = &self.reader.disk;
         let (mut batch, mut appended) = (WriteBatch::default(), Vec::new());
         for entry in entries {
-            batch.put_cf(disk.log(), entry.log_id.index.to_be_bytes(), codec::frame_entry(&entry));
+            let key = entry.log_id.index.to_be_bytes();
+            batch.put_cf(disk.log(), key, disk.cipher().seal(&key, &codec::frame_entry(&entry)));
             appended.push(entry);
         }
         disk.put_replay_end(&mut batch);
@@ -118,7 +119,7 @@ fn check_entries(disk: &Disk) -> io::Result<(Option<u64>, Option<LogId>)> {
     options.fill_cache(false);
     let (mut first, mut last) = (None, None::<LogId>);
     for item in disk.db().iterator_cf_opt(disk.log(), options, IteratorMode::Start) {
-        let id = read_entry(item.map_err(io::Error::other)?)?.log_id;
+        let id = read_entry(disk, item.map_err(io::Error::other)?)?.log_id;
         if let Some(before) = last.filter(|before| before.index + 1 != id.index) {
             return Err(io::Error::other(format!("log entry {} follows entry {}", id.index, before.index)));
         }
@@ -128,9 +129,10 @@ fn check_entries(disk: &Disk) -> io::Result<(Option<u64>, Option<LogId>)> {
     Ok((first, last))
 }
 
-fn read_entry((key, frame): (Box<[u8]>, Box<[u8]>)) -> io::Result<Entry> {
+fn read_entry(disk: &Disk, (key, frame): (Box<[u8]>, Box<[u8]>)) -> io::Result<Entry> {
     let index = key.first_chunk::<8>().filter(|k| k.len() == key.len()).map(|k| u64::from_be_bytes(*k));
     let index = index.ok_or_else(|| io::Error::other("the log has an invalid key"))?;
+    let frame = disk.cipher().open(&key, &frame).map_err(|e| io::Error::other(format!("log entry {index}: {e}")))?;
     Ok(codec::unframe_entry(index, Bytes::from(frame))?)
 }
 
@@ -147,7 +149,7 @@ pub(crate) fn read_unapplied(disk: &Disk, applied: u64) -> io::Result<UnappliedL
     let end = known.last.map_or(0, |last| last.index + 1);
     let entries = if start < end {
         let mode = IteratorMode::From(&start.to_be_bytes(), Direction::Forward);
-        collect(start, end, usize::MAX, disk.db().iterator_cf(disk.log(), mode))?
+        collect(disk, start, end, usize::MAX, disk.db().iterator_cf(disk.log(), mode))?
     } else {
         Vec::new()
     };
@@ -189,7 +191,7 @@ impl LogReader {
         options.set_iterate_upper_bound(stored_end.to_be_bytes());
         let items =
             snapshot.iterator_cf_opt(self.disk.log(), options, IteratorMode::From(&start.to_be_bytes(), Direction::Forward));
-        let mut entries = collect(start, stored_end, limit, items).map_err(|e| self.disk.damaged(e))?;
+        let mut entries = collect(&self.disk, start, stored_end, limit, items).map_err(|e| self.disk.damaged(e))?;
         entries.extend(cached.into_iter().flatten());
         Ok(entries)
     }
@@ -197,11 +199,11 @@ impl LogReader {
 
 type Item = Result<(Box<[u8]>, Box<[u8]>), rocksdb::Error>;
 
-fn collect(start: u64, end: u64, limit: usize, items: impl Iterator<Item = Item>) -> io::Result<Vec<Entry>> {
+fn collect(disk: &Disk, start: u64, end: u64, limit: usize, items: impl Iterator<Item = Item>) -> io::Result<Vec<Entry>> {
     let missing = |index: u64| io::Error::other(format!("log entry {index} is missing"));
     let (mut entries, mut bytes, mut next) = (Vec::new(), 0, start);
     for item in items {
-        let entry = read_entry(item.map_err(io::Error::other)?)?;
+        let entry = read_entry(disk, item.map_err(io::Error::other)?)?;
         bytes += entry_size(&entry);
         if next > start && bytes > limit {
             return Ok(entries);

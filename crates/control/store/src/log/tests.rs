@@ -14,7 +14,7 @@ use crate::raft::types::{EncodedEntry, log_id};
 const ENTRY_BYTES: usize = 4 << 20;
 
 fn open(root: &TempDir) -> (Arc<Disk>, LogStore) {
-    let dir = DataDir::lock(root.path()).unwrap();
+    let dir = DataDir::lock(root.path(), &crate::Cipher::of_tests()).unwrap();
     dir.claim(ClusterId(uuid::Uuid::from_u128(1)), MemberId(0)).unwrap();
     let disk = Disk::open(dir, Failure::new()).unwrap();
     let log = LogStore::open(Arc::clone(&disk), Flusher::start(Arc::clone(&disk)).unwrap()).unwrap();

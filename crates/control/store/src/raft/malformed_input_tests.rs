@@ -68,7 +68,7 @@ fn read(bytes: &[u8]) -> bool {
     let path = folder.path().join("x");
     std::fs::write(&path, bytes).unwrap();
     let file = SnapshotFile::open(path).unwrap();
-    read_snapshot(&file, CLUSTER, |key, row| crate::disk::read_row(key, row).map(drop)).is_ok()
+    read_snapshot(&file, CLUSTER, |key, row| crate::disk::row::read_row(&crate::Cipher::of_tests(), key, row).map(drop)).is_ok()
 }
 
 proptest! {

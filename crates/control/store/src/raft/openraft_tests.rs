@@ -22,9 +22,9 @@ struct Builder;
 fn build() -> Result<(TempDir, LogStore, StateMachine), Box<dyn std::error::Error>> {
     let root = tempfile::tempdir()?;
     let (cluster, failure) = (ClusterId(uuid::Uuid::from_u128(1)), Failure::new());
-    let dir = DataDir::lock(root.path())?;
+    let dir = DataDir::lock(root.path(), &crate::Cipher::of_tests())?;
     dir.claim(cluster, MemberId(0))?;
-    let snapshots = Snapshots::open(dir.snapshots(), cluster, failure.clone())?;
+    let snapshots = Snapshots::open(&dir, cluster, failure.clone())?;
     let disk = Disk::open(dir, failure)?;
     let loaded = disk.load()?;
     let flusher = Flusher::start(Arc::clone(&disk))?;

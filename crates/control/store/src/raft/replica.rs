@@ -72,7 +72,7 @@ fn open(
     failure: &Failure,
     closing: &mut Option<watch::Receiver<()>>,
 ) -> Result<LoadedParts, StoreError> {
-    let snapshots = Snapshots::open(dir.snapshots(), config.cluster, failure.clone())?;
+    let snapshots = Snapshots::open(&dir, config.cluster, failure.clone())?;
     let disk = Disk::open(dir, failure.clone())?;
     let closed = disk.closed();
     *closing = Some(closed.clone());

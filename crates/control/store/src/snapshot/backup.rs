@@ -13,7 +13,8 @@ use ring_state::{State, Table};
 use ring_types::{ClusterId, ClusterIncarnation, DataFormat, Revision, Timestamp};
 use sha2::{Digest, Sha256};
 
-use crate::disk::{EncodedRow, encoded_row};
+use crate::Cipher;
+use crate::disk::row::encoded_row;
 use crate::raft::codec;
 use crate::raft::types::{LogId, log_id};
 use crate::snapshot::{FORMAT, SnapshotError, read_frames, write_frames};
@@ -40,6 +41,12 @@ pub enum BackupError {
         path: PathBuf,
         /// The problem and its position.
         cause: String,
+    },
+    /// The file is complete, but another key has encrypted it.
+    #[error("the secret key does not fit {path}")]
+    WrongKey {
+        /// The file.
+        path: PathBuf,
     },
     /// A later release has written the file.
     #[error("{path} has data format {found}, but this program has format {}: use a newer release", DataFormat::CURRENT)]
@@ -133,7 +140,14 @@ impl<T: Read> Read for HashingStream<T> {
 }
 
 /// Writes a backup of a state.
-pub(crate) fn write_backup(out: impl Write, state: &State, last: LogId, created_at: Timestamp, release: &str) -> io::Result<()> {
+pub(crate) fn write_backup(
+    out: impl Write,
+    cipher: &Cipher,
+    state: &State,
+    last: LogId,
+    created_at: Timestamp,
+    release: &str,
+) -> io::Result<()> {
     let meta = state.meta().ok_or_else(|| io::Error::other("this control node has no state yet"))?;
     let mut counts = BTreeMap::new();
     for row in state.rows() {
@@ -150,7 +164,7 @@ pub(crate) fn write_backup(out: impl Write, state: &State, last: LogId, created_
         release: release.to_owned(),
         counts,
     };
-    let HashingStream { mut inner, sum, .. } = write_frames(HashingStream::new(out), header, state)?;
+    let HashingStream { mut inner, sum, .. } = write_frames(HashingStream::new(out), cipher, header, state)?;
     inner.write_all(&sum.finalize())?;
     inner.flush()
 }
@@ -159,9 +173,10 @@ pub(crate) fn write_backup(out: impl Write, state: &State, last: LogId, created_
 ///
 /// # Errors
 /// [`BackupError`] with the problem and its position.
-pub fn read_backup(path: &Path) -> Result<Backup, BackupError> {
+pub fn read_backup(path: &Path, cipher: &Cipher) -> Result<Backup, BackupError> {
     let mut rows = Vec::new();
-    let (summary, last) = scan(path, |row| rows.push(row))?;
+    let (summary, last) = scan(path, |key, row| rows.push(encoded_row(cipher, key, row)))?;
+    let rows = rows.into_iter().collect::<Result<Vec<_>, _>>().map_err(|_| BackupError::WrongKey { path: path.to_owned() })?;
     let damaged = |cause: String| BackupError::Damaged { path: path.to_owned(), cause };
     let migrated = migrate(summary.revision, rows, Vec::new());
     let state = migrated.map_err(|e| BackupError::Migration { path: path.to_owned(), cause: e.to_string() })?.state;
@@ -177,10 +192,10 @@ pub fn read_backup(path: &Path) -> Result<Backup, BackupError> {
 /// # Errors
 /// [`BackupError`] with the problem and its position.
 pub fn inspect_backup(path: &Path) -> Result<BackupSummary, BackupError> {
-    scan(path, drop).map(|(summary, _)| summary)
+    scan(path, |_, _| ()).map(|(summary, _)| summary)
 }
 
-fn scan(path: &Path, mut keep: impl FnMut(EncodedRow)) -> Result<(BackupSummary, LogId), BackupError> {
+fn scan(path: &Path, mut keep: impl FnMut(&[u8], &[u8])) -> Result<(BackupSummary, LogId), BackupError> {
     let unreadable = |e: io::Error| BackupError::Read { path: path.to_owned(), cause: e.to_string() };
     let file = File::open(path).map_err(unreadable)?;
     let bytes = file.metadata().map_err(unreadable)?.len();
@@ -188,12 +203,12 @@ fn scan(path: &Path, mut keep: impl FnMut(EncodedRow)) -> Result<(BackupSummary,
     let mut counts = BTreeMap::new();
     let mut format_row = None;
     let read = read_frames(HashingStream::new(BufReader::with_capacity(BUFFER, file)), check_format, |key, row| {
-        let (table, row) = encoded_row(key, row)?;
+        let table = *key.first().ok_or("a row has no key")?;
         *counts.entry(table).or_insert(0_u64) += 1;
         if table == Table::Level as u8 {
-            format_row = Some(row.clone());
+            format_row = Some(row.to_vec());
         }
-        keep((table, row));
+        keep(key, row);
         Ok(())
     });
     let (HashingStream { inner, sum, bytes: summed }, header) = read.map_err(|error| match error {
@@ -296,7 +311,7 @@ mod tests {
 
     fn bytes() -> Vec<u8> {
         let mut bytes = Vec::new();
-        write_backup(&mut bytes, &state(), log_id(2, 11), Timestamp(77), "1.2.3").unwrap();
+        write_backup(&mut bytes, &Cipher::of_tests(), &state(), log_id(2, 11), Timestamp(77), "1.2.3").unwrap();
         bytes
     }
 
@@ -304,7 +319,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("backup");
         fs::write(&path, bytes).unwrap();
-        read_backup(&path)
+        read_backup(&path, &Cipher::of_tests())
     }
 
     #[test]

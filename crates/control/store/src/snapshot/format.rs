@@ -13,12 +13,12 @@ use fail::fail_point;
 use prost::Message;
 use ring_proto::raft::v1 as wire;
 use ring_proto::raft::v1::snapshot_frame::Frame;
-use ring_proto::rows;
 use ring_state::State;
 use ring_types::{ClusterId, Revision};
 
 use super::SnapshotFile;
-use crate::disk::stored_key;
+use crate::Cipher;
+use crate::disk::row::{stored_key, stored_row};
 use crate::raft::codec::{self, CodecError};
 use crate::raft::types::{LogId, SnapshotMeta, StoredMembership};
 
@@ -121,21 +121,28 @@ impl<W: Write> Writer<W> {
 }
 
 /// Writes a state to a new file and syncs the file.
-pub(crate) fn write_snapshot(path: &Path, cluster: ClusterId, header: &SnapshotHeader, state: &State) -> io::Result<()> {
-    let out = write_frames(BufWriter::new(File::create(path)?), header.to_wire(cluster), state)?;
+pub(crate) fn write_snapshot(
+    path: &Path,
+    cipher: &Cipher,
+    cluster: ClusterId,
+    header: &SnapshotHeader,
+    state: &State,
+) -> io::Result<()> {
+    let out = write_frames(BufWriter::new(File::create(path)?), cipher, header.to_wire(cluster), state)?;
     let file = out.into_inner().map_err(io::IntoInnerError::into_error)?;
     fail_point!("snapshot-before-sync");
     file.sync_all()
 }
 
 /// Writes the magic word and all frames of a state.
-pub(crate) fn write_frames<W: Write>(out: W, header: wire::SnapshotHeader, state: &State) -> io::Result<W> {
+pub(crate) fn write_frames<W: Write>(out: W, cipher: &Cipher, header: wire::SnapshotHeader, state: &State) -> io::Result<W> {
     let mut writer = Writer { out, total: crc32fast::Hasher::new() };
     writer.put(MAGIC)?;
     writer.frame(Frame::Header(header))?;
     let (mut gathered, mut bytes, mut count) = (wire::SnapshotRows::default(), 0, 0);
     for row in state.rows() {
-        let row = wire::SnapshotRow { key: stored_key(&row.key()).into(), row: rows::encode_row(&row).into() };
+        let key = stored_key(&row.key());
+        let row = wire::SnapshotRow { row: stored_row(cipher, &key, &row).into(), key: key.into() };
         bytes += row.key.len() + row.row.len();
         gathered.rows.push(row);
         count += 1;
@@ -292,7 +299,7 @@ mod tests {
         let path = folder.path().join("x");
         let header =
             SnapshotHeader { last_log: Some(log_id(2, 11)), membership: StoredMembership::default(), revision: Revision(9) };
-        write_snapshot(&path, CLUSTER, &header, &state()).unwrap();
+        write_snapshot(&path, &Cipher::of_tests(), CLUSTER, &header, &state()).unwrap();
         (folder, SnapshotFile::open(path).unwrap(), header)
     }
 
@@ -301,7 +308,7 @@ mod tests {
         let (_folder, file, header) = written();
         let mut rows = Vec::new();
         let read = read_snapshot(&file, CLUSTER, |key, value| {
-            rows.push(crate::disk::read_row(key, value)?);
+            rows.push(crate::disk::row::read_row(&Cipher::of_tests(), key, value)?);
             Ok(())
         });
         assert_eq!(read.unwrap(), header);

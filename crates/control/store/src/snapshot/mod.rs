@@ -23,12 +23,12 @@ use ring_types::ClusterId;
 #[cfg(test)]
 pub(crate) use self::format::frames;
 pub(crate) use self::format::{FORMAT, SnapshotError, SnapshotHeader, read_frames, read_snapshot, write_frames, write_snapshot};
-use crate::StoreError;
 use crate::disk::failure::Failure;
-use crate::disk::identity::{storage_error, sync_dir};
+use crate::disk::identity::{DataDir, storage_error, sync_dir};
 use crate::lock::Mutex;
 use crate::raft::types::{SnapshotMeta, Types};
 use crate::state::row_writer::RowWriter;
+use crate::{Cipher, StoreError};
 use ring_support::files::missing_ok;
 
 type Snapshot = SnapshotOf<Types, SnapshotFile>;
@@ -53,6 +53,7 @@ impl SnapshotFile {
 #[derive(Debug)]
 pub(crate) struct Snapshots {
     folder: PathBuf,
+    pub(crate) cipher: Cipher,
     cluster: ClusterId,
     failure: Failure,
     /// Async code reads it, so no file operation may run under this lock.
@@ -63,10 +64,18 @@ pub(crate) struct Snapshots {
 
 impl Snapshots {
     /// Opens the directory, deletes incomplete files and keeps the newest complete snapshot.
-    pub(crate) fn open(folder: PathBuf, cluster: ClusterId, failure: Failure) -> Result<Arc<Self>, StoreError> {
+    pub(crate) fn open(dir: &DataDir, cluster: ClusterId, failure: Failure) -> Result<Arc<Self>, StoreError> {
+        let (folder, cipher) = (dir.snapshots(), dir.cipher.clone());
         fs::create_dir_all(&folder).map_err(|e| storage_error("create", &folder, &e))?;
-        let snapshots =
-            Self { folder, cluster, failure, current: Mutex::new(None), replacing: Mutex::new(()), temporary: AtomicU64::new(0) };
+        let snapshots = Self {
+            folder,
+            cipher,
+            cluster,
+            failure,
+            current: Mutex::new(None),
+            replacing: Mutex::new(()),
+            temporary: AtomicU64::new(0),
+        };
         let mut files = snapshots.files("snap")?;
         files.sort();
         for path in files.into_iter().rev() {
@@ -150,7 +159,7 @@ impl Snapshots {
     fn build(&self, state: &State, meta: &SnapshotMeta) -> Result<Snapshot, StoreError> {
         let path = self.temporary();
         let header = SnapshotHeader::of(meta, state.revision());
-        write_snapshot(&path, self.cluster, &header, state).map_err(|e| storage_error("write", &path, &e))?;
+        write_snapshot(&path, &self.cipher, self.cluster, &header, state).map_err(|e| storage_error("write", &path, &e))?;
         let file = self.replace_current(&SnapshotFile::open(path)?, meta)?;
         tracing::info!(index = crate::raft::types::index_of(meta.last_log_id.as_ref()), bytes = file.bytes, "created a snapshot");
         Ok(Snapshot { meta: meta.clone(), snapshot: file })

@@ -17,7 +17,7 @@ use crate::disk::identity::{DataDir, storage_error as disk_error};
 use crate::raft::types::{LogId, Membership, Peer, StoredMembership, Vote, log_id, node_id};
 use crate::upgrade::files::remove_folder;
 use crate::upgrade::stored::{self, StoredData};
-use crate::{Backup, Identity, StoreConfig, StoreError};
+use crate::{Backup, Cipher, Identity, StoreConfig, StoreError};
 
 /// Gap between the last known index and the first one of the new incarnation.
 const INDEX_GAP: u64 = 1_000_000_000;
@@ -37,8 +37,8 @@ impl OfflineStore {
     ///
     /// # Errors
     /// [`StoreError::Locked`] if the member is running, and all errors of opening a store.
-    pub fn open(data_dir: &Path, cluster: ClusterId, member: MemberId) -> Result<Self, StoreError> {
-        let dir = DataDir::lock(data_dir)?;
+    pub fn open(data_dir: &Path, cipher: &Cipher, cluster: ClusterId, member: MemberId) -> Result<Self, StoreError> {
+        let dir = DataDir::lock(data_dir, cipher)?;
         let owner = dir.claim(cluster, member)?;
         let (dir, data) = stored::read(dir, owner)?;
         let empty = || StoreError::Damaged { path: data_dir.to_owned(), cause: "the log is empty".to_owned() };
@@ -76,7 +76,7 @@ impl OfflineStore {
 /// # Errors
 /// [`StoreError::NotEmpty`], [`StoreError::Bootstrap`] if a command is rejected, and all errors of writing to the directory.
 pub fn restore_backup(config: &StoreConfig, backup: Backup, commands: Vec<Command>, at: Timestamp) -> Result<(), StoreError> {
-    let dir = DataDir::lock(&config.data_dir)?;
+    let dir = DataDir::lock(&config.data_dir, &config.cipher)?;
     dir.begin_cluster(config.cluster, config.member)?;
     let begun = InitialState::new(backup.state, backup.last, commands, at)?;
     let disk = Disk::open(dir, Failure::new())?;

@@ -171,7 +171,7 @@ fn install(disk: &Disk, snapshots: &Snapshots, meta: &SnapshotMeta, snapshot: &S
     disk.clear_rows(&mut batch);
     let mut rows = Vec::new();
     let read = read_snapshot(snapshot, snapshots.cluster(), |key, value| {
-        rows.push(crate::disk::read_row(key, value)?);
+        rows.push(crate::disk::row::read_row(disk.cipher(), key, value)?);
         disk.put_stored(&mut batch, key, value);
         Ok(())
     });

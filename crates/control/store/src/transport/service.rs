@@ -80,10 +80,10 @@ impl RaftEndpoint {
     /// current leader.
     async fn install(&self, stream: &mut Streaming<wire::SnapshotPiece>, path: PathBuf) -> Result<Vote, Status> {
         let vote = self.receive(stream, path.clone()).await?;
-        let cluster = self.replica.snapshots.cluster();
+        let (cluster, cipher) = (self.replica.snapshots.cluster(), self.replica.snapshots.cipher.clone());
         let checked = tokio::task::spawn_blocking(move || {
             let file = SnapshotFile::open(path).map_err(|e| Status::internal(e.to_string()))?;
-            let header = read_snapshot(&file, cluster, |key, row| crate::disk::read_row(key, row).map(drop));
+            let header = read_snapshot(&file, cluster, |key, row| crate::disk::row::read_row(&cipher, key, row).map(drop));
             header.map(|header| (header, file)).map_err(|e| Status::data_loss(e.to_string()))
         });
         let (header, file) = checked.await.map_err(|e| Status::internal(e.to_string()))??;

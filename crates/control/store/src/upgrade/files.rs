@@ -15,12 +15,13 @@ use ring_support::files::missing_ok;
 use ring_types::{ClusterId, DataFormat};
 
 use super::decision::Candidate;
+use crate::disk::Disk;
 use crate::disk::failure::Failure;
 use crate::disk::identity::{DataDir, storage_error, sync_dir};
-use crate::disk::{Disk, read_row};
+use crate::disk::row::read_row;
 use crate::raft::types::{LogId, SnapshotMeta, StoredMembership, Vote, node_id};
 use crate::snapshot::{SnapshotFile, SnapshotHeader, Snapshots, read_snapshot, write_snapshot};
-use crate::{Identity, StoreError};
+use crate::{Cipher, Identity, StoreError};
 
 /// A state in the new format, with its snapshot file.
 #[derive(Clone)]
@@ -40,26 +41,28 @@ impl Offer {
 
     /// Writes the migrated data of this control node beside the original.
     pub(super) fn write(
-        root: &Path,
+        dir: &DataDir,
         owner: Identity,
         state: State,
         last: LogId,
         membership: StoredMembership,
     ) -> Result<Self, StoreError> {
+        let root = dir.root();
         let path = folder(root).join("own.snap");
         let header = SnapshotHeader { last_log: Some(last), membership: membership.clone(), revision: state.revision() };
-        let written = fs::create_dir_all(folder(root)).and_then(|()| write_snapshot(&path, owner.cluster, &header, &state));
+        let written =
+            fs::create_dir_all(folder(root)).and_then(|()| write_snapshot(&path, &dir.cipher, owner.cluster, &header, &state));
         written.map_err(|e| storage_error("write", &path, &e))?;
         sync_dir(root)?;
         fail_point!("upgrade-after-copy");
         Ok(Self::new(state, last, membership, SnapshotFile::open(path)?))
     }
 
-    pub(super) fn read(path: PathBuf, cluster: ClusterId) -> Result<Self, StoreError> {
+    pub(super) fn read(path: PathBuf, cipher: &Cipher, cluster: ClusterId) -> Result<Self, StoreError> {
         let file = SnapshotFile::open(path)?;
         let damaged = |cause: String| StoreError::Damaged { path: file.path.clone(), cause };
         let mut rows = Vec::new();
-        let header = read_snapshot(&file, cluster, |key, row| read_row(key, row).map(|row| rows.push(row)));
+        let header = read_snapshot(&file, cluster, |key, row| read_row(cipher, key, row).map(|row| rows.push(row)));
         let header = header.map_err(|e| damaged(e.to_string()))?;
         let state = State::from_rows(header.revision, rows).map_err(|e| damaged(e.to_string()))?;
         let last = header.last_log.ok_or_else(|| damaged("the snapshot has no log entry".to_owned()))?;
@@ -90,7 +93,7 @@ impl Offer {
         fail_point!("upgrade-after-rows");
         // Late control nodes fetch the current snapshot.
         let meta = SnapshotMeta { last_log_id: Some(last), last_membership: self.membership.clone() };
-        Snapshots::open(snapshots, owner.cluster, Failure::new())?.replace_current(&self.file, &meta)?;
+        Snapshots::open(disk.dir(), owner.cluster, Failure::new())?.replace_current(&self.file, &meta)?;
         fail_point!("upgrade-after-snapshot");
         remove_folder(&root)
     }

@@ -63,14 +63,14 @@ impl Upgrade {
         if !Self::is_needed(&config.data_dir)? {
             return Ok(None);
         }
-        let dir = DataDir::lock(&config.data_dir)?;
+        let dir = DataDir::lock(&config.data_dir, &config.cipher)?;
         let owner = dir.claim(config.cluster, config.member)?;
         let (dir, data) = stored::read(dir, owner)?;
         let Some(data) = data else { return dir.set_current_format(owner).map(|()| None) };
         let offer = if owner.is_older() {
-            Offer::write(dir.root(), owner, data.state, data.last, data.membership)?
+            Offer::write(&dir, owner, data.state, data.last, data.membership)?
         } else {
-            Offer::read(files::chosen(dir.root(), owner.format), owner.cluster)?
+            Offer::read(files::chosen(dir.root(), owner.format), &dir.cipher, owner.cluster)?
         };
         let candidate = offer.candidate.clone();
         let progress = if owner.is_older() { Progress::Offers(candidate) } else { Progress::Chose(candidate) };
@@ -184,8 +184,8 @@ impl Upgrade {
         let address = self.offer.membership.get_node(&from).map_or_default(|peer| peer.address.clone());
         let path = files::received(self.dir.root());
         service::fetch(&self.peers, from, &address, &path).await.map_err(|status| status.message().to_owned())?;
-        let cluster = self.owner.cluster;
-        let read = tokio::task::spawn_blocking(move || Offer::read(path, cluster)).await;
+        let (cipher, cluster) = (self.dir.cipher.clone(), self.owner.cluster);
+        let read = tokio::task::spawn_blocking(move || Offer::read(path, &cipher, cluster)).await;
         read.map_err(|e| e.to_string())?.map_err(|e| e.to_string())
     }
 }

@@ -15,7 +15,7 @@ use crate::disk::{Disk, EncodedRows};
 use crate::log::{self, UnappliedLog};
 use crate::raft::types::{LogId, StoredMembership, index_of};
 use crate::snapshot::{SnapshotFile, Snapshots, read_snapshot};
-use crate::{Identity, StoreError};
+use crate::{Cipher, Identity, StoreError};
 
 /// The data of a member in the current format. It includes all entries of the log, because each may have been acknowledged.
 pub(crate) struct StoredData {
@@ -32,27 +32,28 @@ pub(crate) fn read(dir: DataDir, owner: Identity) -> Result<(DataDir, Option<Sto
         return Ok((dir, None));
     }
     let root = dir.root().to_owned();
-    let snapshots = Snapshots::open(dir.snapshots(), owner.cluster, Failure::new())?;
+    let snapshots = Snapshots::open(&dir, owner.cluster, Failure::new())?;
     let disk = Disk::open_read_only(dir)?;
     let mut base = disk.encoded_rows()?;
     // A crash has interrupted the installation of a snapshot.
     if let Some(newer) = snapshots.current().filter(|current| current.meta.last_log_id > base.applied) {
-        base = snapshot_rows(&newer.snapshot, owner)?;
+        base = snapshot_rows(disk.cipher(), &newer.snapshot, owner)?;
     }
     let log = log::read_unapplied(&disk, index_of(base.applied.as_ref()));
     let mut log = log.map_err(|e| StoreError::Damaged { path: root.clone(), cause: e.to_string() })?;
     // The vote of an unfinished upgrade has replaced the rows and the log.
     let chosen = chosen(&root, owner.format);
     if chosen.exists() {
-        base = snapshot_rows(&SnapshotFile::open(chosen)?, owner)?;
+        base = snapshot_rows(disk.cipher(), &SnapshotFile::open(chosen)?, owner)?;
         log.entries.clear();
     }
     Ok((disk.close(), replay(&root, base, log)?))
 }
 
-fn snapshot_rows(file: &SnapshotFile, owner: Identity) -> Result<EncodedRows, StoreError> {
+fn snapshot_rows(cipher: &Cipher, file: &SnapshotFile, owner: Identity) -> Result<EncodedRows, StoreError> {
     let mut rows = Vec::new();
-    let header = read_snapshot(file, owner.cluster, |key, row| crate::disk::encoded_row(key, row).map(|row| rows.push(row)));
+    let header =
+        read_snapshot(file, owner.cluster, |key, row| crate::disk::row::encoded_row(cipher, key, row).map(|row| rows.push(row)));
     let header = header.map_err(|e| StoreError::Damaged { path: file.path.clone(), cause: e.to_string() })?;
     Ok(EncodedRows { rows, revision: header.revision, applied: header.last_log, membership: header.membership })
 }

@@ -62,7 +62,7 @@ pub(crate) fn config(id: u64, dir: PathBuf, address: SocketAddr) -> StoreConfig 
             election_min: Duration::from_millis(500),
             election_max: Duration::from_secs(1),
         },
-        ..StoreConfig::new(dir, CLUSTER, MemberId(id), &format!("c{id}"), &address.to_string())
+        ..StoreConfig::new(dir, ring_store::Cipher::new(&[7; 32]), CLUSTER, MemberId(id), &format!("c{id}"), &address.to_string())
     }
 }
 
