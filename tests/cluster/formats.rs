@@ -13,6 +13,7 @@ use ring_testkit::{Cluster, report};
 
 use self::fixture::{Fixture, archives};
 use self::nodes::{Nodes, StartOrder};
+use crate::cluster::secret_leaks::{SearchText, find_texts};
 
 /// The oldest format that ring opens.
 const FIRST_FORMAT: u64 = 3;
@@ -67,6 +68,9 @@ fn check_each_format(case: &str, order_of: fn(u64) -> StartOrder) {
 }
 
 fn check_data_directories(fixture: &Fixture, order: StartOrder) {
+    let config = [SearchText::new("a config", "kept in the volume")];
+    let readable = || find_texts(&fixture.path("nodes/c1/store"), &config);
+    assert!(!readable().is_empty(), "the earlier formats have no encryption");
     let nodes = Nodes::start(fixture, order);
     let ring = &nodes.ring;
     lists::assert_as_shown(fixture, ring, &fixture.listed_kinds());
@@ -80,6 +84,7 @@ fn check_data_directories(fixture: &Fixture, order: StartOrder) {
     // These jobs also prove that the planner has seen the applies.
     workloads::secrets_reach_jobs(fixture, ring, &fixture.shown["secrets"], fixture.text("agent"));
     assert_eq!(workloads::wait_settled(fixture, ring), before, "an unchanged apply has changed something");
+    assert!(readable().is_empty(), "the migration has left readable data: {:?}", readable());
 
     restores::assert_volume_content(fixture, ring, "test/notes");
     restores::the_backup_becomes_a_volume(fixture, ring);

@@ -38,6 +38,7 @@ mod pipeline_inputs;
 mod pipelines;
 mod plan_and_output;
 mod printed_text;
+mod private_values;
 mod rebalance;
 pub(crate) mod recovery;
 mod releases;

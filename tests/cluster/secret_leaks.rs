@@ -21,7 +21,7 @@ use ring_testkit::{Cluster, RingNode, wait};
 use serde_json::{Value, json};
 
 /// Returns a random text that cannot occur by chance.
-fn text(label: &str) -> String {
+pub(crate) fn text(label: &str) -> String {
     format!("{label}+/{:032x}", rand::random::<u128>())
 }
 
@@ -69,7 +69,7 @@ pub(crate) fn files(dir: &Path) -> Vec<PathBuf> {
 }
 
 /// Returns the files of a directory that contain one of the texts.
-fn find_texts<'a>(dir: &Path, texts: &'a [SearchText]) -> BTreeSet<(&'a str, PathBuf)> {
+pub(crate) fn find_texts<'a>(dir: &Path, texts: &'a [SearchText]) -> BTreeSet<(&'a str, PathBuf)> {
     let mut found = BTreeSet::new();
     for path in files(dir) {
         let bytes = std::fs::read(&path).unwrap();
@@ -124,7 +124,7 @@ impl TestTexts {
     }
 }
 
-fn post(cluster: &Cluster, path: &str, body: &Value, status: u16) -> Value {
+pub(crate) fn post(cluster: &Cluster, path: &str, body: &Value, status: u16) -> Value {
     let answer = cluster.post(0, path, body, &new_key()).unwrap();
     assert_eq!(answer.status, status, "{path}: {}", answer.body);
     if answer.body.is_empty() { Value::Null } else { answer.json().unwrap() }
@@ -250,7 +250,7 @@ fn send_invalid(cluster: &Cluster, texts: &TestTexts) {
 }
 
 /// Sends a request to each GET route on all control nodes, and writes the replies to files in `dir`.
-fn save_replies(cluster: &Cluster, dir: &Path) {
+pub(crate) fn save_replies(cluster: &Cluster, dir: &Path) {
     let description = cluster.get_any("/openapi.json").unwrap();
     let paths = description["paths"].as_object().unwrap().iter().filter(|(_, item)| item.get("get").is_some());
     let mut read = 0;
@@ -299,7 +299,7 @@ pub(crate) fn node_dir(node: &RingNode) -> &Path {
     node.data_dir().parent().unwrap()
 }
 
-fn snapshots(node: &RingNode) -> Vec<PathBuf> {
+pub(crate) fn snapshots(node: &RingNode) -> Vec<PathBuf> {
     let begins = |path: &PathBuf| std::fs::read(path).is_ok_and(|bytes| bytes.starts_with(b"RINGSNAP"));
     files(node.data_dir()).into_iter().filter(begins).collect()
 }
@@ -314,10 +314,11 @@ fn secrets_never_appear_in_plaintext() {
     secrets.extend(use_trust_rules(&cluster));
     save_replies(&cluster, replies.path());
     for control in cluster.controls() {
-        let with_config = |path: &PathBuf| std::fs::read(path).is_ok_and(|bytes| texts.public_texts()[0].occurs_in(&bytes));
-        wait::until(IN_TIME, "a snapshot with the config", || {
+        // Each snapshot that is newer than this moment has all objects.
+        let earlier = snapshots(control);
+        wait::until(IN_TIME, "a new snapshot", || {
             post(&cluster, "/namespaces/test/prune", &json!({}), 200);
-            snapshots(control).iter().any(with_config)
+            snapshots(control).iter().any(|path| !earlier.contains(path))
         })
         .unwrap();
     }
@@ -330,7 +331,7 @@ fn secrets_never_appear_in_plaintext() {
     let controls = texts.public_texts();
     let holds = |dir: &Path, what: &str| find_texts(dir, &controls).iter().any(|(name, _)| *name == what);
     for control in cluster.controls() {
-        assert!(holds(control.data_dir(), "config") && holds(control.data_dir(), "label"), "{}", control.name());
+        assert!(!holds(&control.data_dir().join("store"), "config"), "{} must encrypt all rows", control.name());
     }
     assert!(holds(cluster.agent(0).data_dir(), "label"), "the agent must store its instances");
     assert!(holds(replies.path(), "config") && holds(replies.path(), "label"), "the API must show public texts");
@@ -353,7 +354,7 @@ fn the_secrets_of_backups_never_appear_in_plaintext() {
     let (control, agent) = (cluster.control(0), cluster.agent(0));
     agent.stop().unwrap();
     control.stop().unwrap();
-    for dir in [control.data_dir(), replies.path()] {
+    for dir in [node_dir(control), replies.path()] {
         assert!(!find_texts(dir, &[SearchText::new("target", s3::TARGET)]).is_empty(), "the search must find public texts");
     }
     for dir in [node_dir(control), node_dir(agent), replies.path(), &server.bucket_dir()] {

@@ -37,6 +37,14 @@ pub(super) fn list(ring: &RingCli, kind: &str) -> Vec<Value> {
     listed.as_array().unwrap().clone()
 }
 
+/// The migration makes all values private.
+fn revealed(ring: &RingCli, kind: &str, listed: &Value) -> Value {
+    if !matches!(kind, "deployment" | "config") || !listed.to_string().contains("(not shown)") {
+        return listed.clone();
+    }
+    ring.json([kind, "inspect", listed["id"].as_str().unwrap(), "--reveal", "-o", "json"]).unwrap()
+}
+
 pub(super) fn assert_as_shown(fixture: &Fixture, ring: &RingCli, kinds: &[&str]) {
     let mut differences = Vec::new();
     for kind in kinds {
@@ -46,7 +54,7 @@ pub(super) fn assert_as_shown(fixture: &Fixture, ring: &RingCli, kinds: &[&str])
         for object in shown {
             let name = object.get("name").unwrap_or(&object["username"]);
             let found = match present.iter().find(|now| identity(now) == identity(object)) {
-                Some(now) => compare_objects(kind, object, now),
+                Some(now) => compare_objects(kind, object, &revealed(ring, kind, now)),
                 None => vec!["is missing".to_owned()],
             };
             differences.extend(found.iter().map(|difference| format!("{kind} {name}: {difference}")));

@@ -27,7 +27,6 @@ mod next_step;
 mod node;
 pub mod output;
 mod password;
-mod passwords;
 mod platform;
 pub mod push;
 mod reference;

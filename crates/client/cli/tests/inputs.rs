@@ -5,10 +5,10 @@ use std::process::Stdio;
 
 use crate::support::{Answer, Home, Ran, Stub, finish};
 
-/// Checks a job whose variable `V` has this value, without a server. `err` contains the manifest as it would be sent.
+/// Checks a job whose label `V` has this value, without a server. `err` contains the manifest as it would be sent.
 fn sent(home: &Home, value: &str, env_file: &[u8], variables: &[(&str, &str)]) -> Ran {
     std::fs::write(home.0.path().join("file.env"), env_file).unwrap();
-    let manifest = format!("deployments: {{d: {{name: d, namespace: n, image: i, environment: {{V: \"{value}\"}}}}}}");
+    let manifest = format!("deployments: {{d: {{name: d, namespace: n, image: i, labels: {{V: \"{value}\"}}}}}}");
     let file = home.file("manifest.yaml", &manifest);
     let arguments = ["apply", "--dry-run", "--offline", "--verbose", "-f", &file, "--env-file", "file.env"];
     let mut command = home.command("127.0.0.1:1", &arguments);
@@ -49,7 +49,7 @@ fn an_env_file_that_cannot_be_read_is_named_with_its_line() {
 fn a_missing_variable_is_an_error() {
     let home = Home::new();
     let ran = sent(&home, "${DB_URL}", b"", &[]);
-    let said = "deployments.d.environment.V: variable 'DB_URL' is not set: set it in the environment or with -e FILE";
+    let said = "deployments.d.labels.V: variable 'DB_URL' is not set: set it in the environment or with -e FILE";
     assert!(ran.code == 1 && ran.err.contains(said), "{}", ran.err);
     let ran = sent(&home, "$${DB_URL}", b"", &[("CI", "true")]);
     assert!(ran.code == 0 && ran.err.contains("${DB_URL}"), "{}", ran.err);

@@ -39,7 +39,7 @@ fn shop_with(fields: Value) -> Stub {
     Stub::start(move |request| {
         let web = deployment("shop", "web", &fields);
         match (request.method.as_str(), request.path.as_str()) {
-            ("GET", path) if path == format!("/deployments/{ID}") => {
+            ("GET", path) if path.trim_end_matches("?reveal=true") == format!("/deployments/{ID}") => {
                 let manifest = json!({ "name": "web", "namespace": "shop", "image": "web:1", "replicas": 2 });
                 Answer::Json(200, with(json!({ "manifest": manifest }), web).to_string())
             }

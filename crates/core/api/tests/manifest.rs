@@ -140,6 +140,7 @@ const ROWS: &[Row] = &[
     ("Mount", "on_change", "volumes: [{type: config, source: a, key: k, destination: /b}]", |d| !d.spec.volumes[0].rollout_on_change),
     ("Mount", "on_change", "volumes: [{type: config, source: a, key: k, destination: /b, on_change: ignore}]", |d| !d.spec.volumes[0].rollout_on_change),
     ("Mount", "on_change", "volumes: [{type: config, source: a, key: k, destination: /b, on_change: rollout}]", |d| d.spec.volumes[0].rollout_on_change),
+    ("Deployment", "private", "private: [environment, command]", |d| d.spec.private == ["command", "environment"]),
     ("Deployment", "labels", "labels: {a: b, c: 1}", |d| d.spec.labels["a"] == "b" && d.spec.labels["c"] == "1"),
     ("Deployment", "labels", "labels: [{a: b}, {c: 1}]", |d| d.spec.labels["a"] == "b" && d.spec.labels["c"] == "1"),
     ("Deployment", "labels", "labels: [a=b, {c: 1}]", |d| d.spec.labels["a"] == "b" && d.spec.labels["c"] == "1"),

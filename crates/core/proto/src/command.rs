@@ -10,7 +10,7 @@ use ring_types::Accepted;
 
 message! {
     Entry => Entry { at, request, command }
-    ApplyConfig => ApplyConfig { id, namespace, name, data, binary, labels }
+    ApplyConfig => ApplyConfig { id, namespace, name, data, binary, labels, private }
     ApplyDeployment => ApplyDeployment { id, spec, registry_password, volumes, rerun, repeat, source, folder_nodes }
     ApplySecret => ApplySecret { id, namespace, name, sealed, key, digest, equal_to }
     CreateVolume => CreateVolume { id, namespace, name, driver, source, labels, node }

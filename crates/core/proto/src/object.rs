@@ -55,7 +55,7 @@ message! {
     Secret => Secret { id, namespace, name, sealed, key, created_at, updated_at, version; history }
     SecretHistory => SecretHistory { number, digest, is_rotated, others, pending, readers, revoked }
     SecretValue => SecretValue { number, sealed, key, digest }
-    Config => Config { id, namespace, name, data, binary, labels, created_at, updated_at, version }
+    Config => Config { id, namespace, name, data, binary, labels, private, created_at, updated_at, version }
     Volume => VolumeObject {
         id, namespace, name, driver, source, labels, node, stored_by_id, used, backups, created_at, updated_at, version,
         retention; lineage

@@ -139,6 +139,8 @@ plain! {
         /// Contents that are not UTF-8, by key. No key is in both maps.
         binary: BTreeMap<String, Vec<u8>>;
         labels: BTreeMap<String, String>;
+        /// The sorted keys with private contents.
+        private: Vec<String>;
     }
 }
 

@@ -14,7 +14,7 @@ fn id(n: u128) -> ConfigId {
 
 fn put(n: u128, label: &str, value: &str, create: bool) -> Command {
     let data = [("key".to_owned(), value.to_owned())].into();
-    let object = Config::draft(id(n), name("ns"), name(label), data, BTreeMap::new(), BTreeMap::new());
+    let object = Config::draft(id(n), name("ns"), name(label), data, BTreeMap::new(), BTreeMap::new(), Vec::new());
     Command::Plain(PlainCommand::Put { object, create })
 }
 

@@ -53,7 +53,15 @@ fn mounting(mut spec: Specification, kind: VolumeKind, source: &str) -> Specific
 /// The config `site` with the key `conf`.
 fn site(text: &str) -> ApplyConfig {
     let (data, binary, labels) = ([("conf".to_owned(), text.to_owned())].into(), BTreeMap::new(), BTreeMap::new());
-    ApplyConfig { id: ConfigId(Uuid::from_u128(7)), namespace: name("ns"), name: name("site"), data, binary, labels }
+    ApplyConfig {
+        id: ConfigId(Uuid::from_u128(7)),
+        namespace: name("ns"),
+        name: name("site"),
+        data,
+        binary,
+        labels,
+        private: Vec::new(),
+    }
 }
 
 fn shop() -> ReleaseTarget {

@@ -37,6 +37,7 @@ pub use specification::container::{ContainerOptions, Device, Ulimit};
 pub use specification::data_paths::{DataPaths, ImageSettings};
 pub use specification::job::{Concurrency, IndexStatus, Overlap, Parallel, Schedule};
 pub use specification::lifecycle::{DependencySpec, Prerequisite, RestartOn};
+pub use specification::literal_passwords::hide_passwords;
 pub use specification::log_policy::LogPolicy;
 pub use specification::mount::{MountSpec, Permission, VolumeDriver, VolumeKind, is_export};
 pub use specification::networks::{Network, Networks};
@@ -46,6 +47,7 @@ pub use specification::parts::{
     Placement, Port, Protocol, PullPolicy, ResourceAmounts, Resources, RestartPolicy, Spread, UserConfig,
 };
 pub use specification::passwords::is_password_name;
+pub use specification::private::{NOT_SHOWN, ValuePlace, file_without_private, placeholder_message};
 pub use specification::process::{ProcessOptions, signal};
 pub use specification::release::{OnReleaseFailure, ReleasePolicy, ReleaseStatus};
 pub use specification::security::{HostPaths, SecurityLevel, export_violation, security_violations};

@@ -28,7 +28,14 @@ pub fn check(spec: &Specification) -> Vec<Violation> {
     job_only(spec, &mut found);
     dependencies(spec, &mut found);
     request_rules::rules(spec, &mut found);
+    placeholders(spec, &mut found);
     found
+}
+
+fn placeholders(spec: &Specification, found: &mut Vec<Violation>) {
+    for place in spec.places_with(|_, text| text.contains(crate::NOT_SHOWN)) {
+        found.push(Violation::new(place, "deployment.private", Rule::Invalid, crate::placeholder_message("deployment")));
+    }
 }
 
 fn image(spec: &Specification, found: &mut Vec<Violation>) {
@@ -178,7 +185,7 @@ fn checks(spec: &Specification, found: &mut Vec<Violation>) {
                 found.push(Violation::new(path("port"), "deployment.health_checks.port", Rule::Range, "port must be above zero"));
             }
             Probe::Http { url } if !url.starts_with("http://") && !url.starts_with("https://") => {
-                let message = format!("'{url}' is not an http or https URL");
+                let message = "the URL must start with http:// or https://";
                 found.push(Violation::new(path("url"), "deployment.health_checks.url", Rule::Invalid, message));
             }
             Probe::Command { command } if command.trim().is_empty() => {

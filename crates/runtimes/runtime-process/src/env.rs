@@ -15,6 +15,8 @@ const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 #[derive(Serialize, Deserialize)]
 pub(crate) struct StartOrder {
     pub(crate) record: Record,
+    /// With its private words. Messages use the command of the record.
+    pub(crate) command: Vec<String>,
     pub(crate) environment: BTreeMap<String, String>,
     /// Contents of the mounted files.
     #[serde(default)]

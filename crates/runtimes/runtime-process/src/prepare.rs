@@ -51,7 +51,7 @@ pub(crate) fn record(workload: &Workload, mounts: Vec<Mount>) -> Result<Record, 
     Ok(Record {
         deployment: workload.deployment,
         generation: workload.generation,
-        command: spec.command.clone(),
+        command: spec.without_private().command,
         user,
         group,
         working_dir: spec.process.working_dir.as_ref().map(Into::into),

@@ -9,7 +9,7 @@ pub(crate) use ring_runtime_host::record::{read, write, write_new};
 use ring_types::{Cpu, DeploymentId, ExitOutcome, Generation, Memory, Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// The prepared workload. It has no environment, because that may contain secrets and must not reach a disk.
+/// The prepared workload. It has no environment and no private words of the command, because they must not reach a disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Record {
     pub(crate) deployment: DeploymentId,

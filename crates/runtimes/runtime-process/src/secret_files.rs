@@ -17,6 +17,8 @@ pub(crate) const NAME: &str = "ring-env";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SecretContents {
     pub(crate) environment: BTreeMap<String, String>,
+    /// The command with its private words. None if an earlier release has stored all of it in the record.
+    pub(crate) command: Option<Vec<String>>,
     /// Contents, in the order of the workload's files.
     #[serde(default)]
     pub(crate) files: Vec<Content>,
@@ -25,6 +27,6 @@ pub(crate) struct SecretContents {
 impl SecretContents {
     pub(crate) fn of(workload: &Workload) -> Self {
         let files = workload.files.iter().map(|file| Content(file.content.to_vec())).collect();
-        Self { environment: workload.environment.clone(), files }
+        Self { environment: workload.environment.clone(), command: Some(workload.spec.command.clone()), files }
     }
 }

@@ -61,12 +61,10 @@ impl Shared {
             let message = "the environment was lost in a restart of the host, because it is never stored on disk";
             RuntimeError::start(StartFailure::Config, message)
         })?;
-        let record = self.blocking(move |_| record::read(&dir.record())).await?;
-        Ok(StartOrder {
-            record: record.ok_or_else(|| not_found(instance))?,
-            environment: contents.environment,
-            files: contents.files,
-        })
+        let record: record::Record =
+            self.blocking(move |_| record::read(&dir.record())).await?.ok_or_else(|| not_found(instance))?;
+        let command = contents.command.unwrap_or_else(|| record.command.clone());
+        Ok(StartOrder { record, command, environment: contents.environment, files: contents.files })
     }
 
     /// Runs a shim and returns its answer. None when it exited without one.

@@ -2,7 +2,6 @@ import type { ComponentChildren } from "preact";
 import type { Api, Row } from "../../api/types";
 import { number, words } from "../../format";
 import { flatten, showValue, toYaml } from "../../manifest";
-import { hidePassword } from "../../passwords";
 import { linkTo } from "../../state/live";
 import { setParameter, useParameter } from "../../state/route";
 import { download } from "../../ui/download";
@@ -31,7 +30,7 @@ function address({ host, path, tls, listen }: Api["ManifestRoute"]) {
 }
 
 function variable([name, value]: [string, Api["EnvValue"]]) {
-  if (typeof value === "string") return code(`${name}=${hidePassword(name, value)}`);
+  if (typeof value === "string") return code(`${name}=${value}`);
   return (
     <>
       {code(name)} <small>from the secret {value.secretRef}</small>

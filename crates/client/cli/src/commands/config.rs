@@ -7,7 +7,7 @@ use super::namespaced::List;
 use super::resource::{Delete, Inspect, Managed, list};
 use crate::context::Context;
 use crate::error::CliError;
-use crate::output::{Cell, Reply, Row};
+use crate::output::{Cell, ObjectView, Reply, Row};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
@@ -15,7 +15,14 @@ pub(crate) enum ConfigCommand {
     #[command(visible_alias = "ls")]
     List(List),
     /// Show a config and its contents
-    Inspect(Inspect<Config>),
+    #[group(skip)]
+    Inspect {
+        #[command(flatten)]
+        config: Inspect<Config>,
+        /// Show the private contents too; needs the scope configs:write
+        #[arg(long)]
+        reveal: bool,
+    },
     /// Delete a config
     Delete(Delete<Config>),
 }
@@ -29,7 +36,11 @@ impl Managed for Config {
         let client = context.client()?;
         match command {
             ConfigCommand::List(args) => list::<Self>(&client, args).await,
-            ConfigCommand::Inspect(args) => args.run(&client).await,
+            ConfigCommand::Inspect { config, reveal: false } => config.run(&client).await,
+            ConfigCommand::Inspect { config, reveal: true } => {
+                let revealed = client.reveal_config(config.find(&client).await?.id).await?;
+                Ok(Reply::view(ObjectView(revealed), config.output.format))
+            }
             ConfigCommand::Delete(args) => args.run(&client).await,
         }
     }

@@ -16,7 +16,6 @@ use crate::error::CliError;
 use crate::format::Format;
 use crate::losses::planned_line;
 use crate::output::{ObjectView, TerminalInfo, View};
-use crate::passwords::hide_in_field;
 
 /// A plan that supports all output formats.
 pub(crate) struct PlanView(pub(crate) PlanReply);
@@ -162,11 +161,10 @@ fn describe_strategy(one: &PlannedDeployment) -> Option<&str> {
 
 fn field_lines(change: &FieldChange, style: DiffStyle, lines: &mut Vec<String>) {
     let path = &change.path;
-    let [from, to] = [&change.from, &change.to].map(|value| with_exact_memory(path, &hide_in_field(path, value)));
+    let [from, to] = [&change.from, &change.to].map(|value| with_exact_memory(path, value));
     match (&from, &to) {
-        (old, new) if old == new && change.from != change.to && path.starts_with("environment.") => {
-            lines.push(format!("  ~ {path}: changed {NOT_SHOWN}"));
-        }
+        // Only a private part has changed.
+        _ if change.from == change.to => lines.push(format!("  ~ {path}: changed {NOT_SHOWN}")),
         (Value::String(old), Value::String(new)) if old.contains('\n') || new.contains('\n') => {
             lines.push(format!("    {path}:"));
             lines.extend(text_changes(old, new, style));
@@ -177,7 +175,6 @@ fn field_lines(change: &FieldChange, style: DiffStyle, lines: &mut Vec<String>) 
         }
         (Value::Null, new) => lines.push(style.added(&format!("  + {path}: {}", format_value(new)))),
         (old, Value::Null) => lines.push(style.removed(&format!("  - {path}: {}", format_value(old)))),
-        (old, _) if old == NOT_SHOWN => lines.push(format!("  ~ {path}: changed {NOT_SHOWN}")),
         (old, new) => {
             lines.push(format!("  ~ {path}: {} -> {}", style.removed(&format_value(old)), style.added(&format_value(new))));
         }
@@ -201,7 +198,7 @@ fn format_value(value: &Value) -> String {
         return format!("secret {secret}");
     }
     match value {
-        Value::String(text) if !text.is_empty() && !text.contains(char::is_whitespace) => text.clone(),
+        Value::String(text) if text == NOT_SHOWN || (!text.is_empty() && !text.contains(char::is_whitespace)) => text.clone(),
         other => other.to_string(),
     }
 }

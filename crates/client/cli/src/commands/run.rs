@@ -111,6 +111,10 @@ fn manifest(args: &Run, namespace: &Name, name: &str) -> Value {
     let mut job = json!({
         "name": name, "namespace": namespace, "kind": "job", "runtime": args.runtime.as_str(), "environment": environment,
     });
+    // A shell has replaced the variables of an option, so each value can come from one.
+    if !environment.is_empty() {
+        job["private"] = json!(["environment"]);
+    }
     let mut command = args.command.clone();
     if args.runtime == RuntimeKind::Process {
         command.insert(0, args.image().to_owned());

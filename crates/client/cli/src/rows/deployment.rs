@@ -39,13 +39,7 @@ impl View for DeploymentView {
             return ObjectView(self).render(format, terminal);
         }
         // The warnings go to standard error.
-        let deployment =
-            &mut Deployment { manifest: None, previous: None, warnings: Warnings::default(), ..self.deployment.clone() };
-        for (name, value) in &mut deployment.environment {
-            if let ring_types::EnvValue::Plain(text) = value {
-                *text = crate::passwords::hide(name, text);
-            }
-        }
+        let deployment = &Deployment { manifest: None, previous: None, warnings: Warnings::default(), ..self.deployment.clone() };
         let (canary, further) = (self.canary.as_ref().map(canary_summary), only_in_manifest(&self.deployment));
         let text = ObjectView(ForPeople { deployment, canary, further }).render(format, terminal)?;
         // Only the id and two times precede the status.

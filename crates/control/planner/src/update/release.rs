@@ -60,7 +60,8 @@ fn failed_under_watch<'s>(state: &'s State, release: &'s Release, since: Timesta
         // A restart gives the member another id. Any other version is the decision of a user, which a rollback would undo.
         let is_member = |one: &Deployment| {
             Some(one.id) == member.deployment
-                || Specification { replicas: member.spec.replicas, ..Specification::clone(&one.spec) } == *member.spec
+                || Specification { replicas: member.spec.replicas, ..Specification::clone(&one.spec) }
+                    .is_same_apart_from_origins(&member.spec)
         };
         state.deployment_named(&release.namespace, &member.spec.name).filter(|current| is_member(current))?;
         let mut versions = state.deployments_named(&release.namespace, &member.spec.name);

@@ -329,7 +329,7 @@ fn on_change_restarts_a_member_only_for_a_change_outside_the_release() {
     let site = |conf: &str, other: &str| {
         let data = [("conf".to_owned(), conf.to_owned()), ("other".to_owned(), other.to_owned())].into();
         let (id, binary, labels) = (ConfigId(Uuid::from_u128(1)), Default::default(), Default::default());
-        vec![ApplyConfig { id, namespace: name("ns"), name: name("site"), data, binary, labels }]
+        vec![ApplyConfig { id, namespace: name("ns"), name: name("site"), data, binary, labels, private: Vec::new() }]
     };
     for other in ["a", "b"] {
         release_with(&mut world, Keep, std::slice::from_ref(&web), site("1", other));

@@ -17,6 +17,7 @@ fn use_for_an_hour(world: &mut World, hour: u32) {
     world.now = ring_types::Timestamp(i64::from(hour) * 3_600_000);
     let image = format!("v{hour}");
     let config = ApplyConfig {
+        private: Vec::new(),
         id: ConfigId(world.new_uuid()),
         namespace: name("ns"),
         name: name("settings"),

@@ -173,7 +173,7 @@ fn add_data_warnings(applied: &mut [Applied], manifest: &Manifest, (before, afte
 fn repeated_jobs(manifest: &Manifest, outcomes: &[DeploymentOutcome], before: &State) -> Vec<DeploymentId> {
     let repeats = |(entry, outcome): &(&DeploymentEntry, &DeploymentOutcome)| match outcome.outcome {
         DeploymentChange::Replaced(old) => {
-            before.deployment(old).is_some_and(|old| old.is_finished_job() && *old.spec == entry.spec)
+            before.deployment(old).is_some_and(|old| old.is_finished_job() && old.spec.is_same_apart_from_origins(&entry.spec))
         }
         _ => false,
     };
@@ -241,6 +241,7 @@ fn command(
     flags: Flags<'_>,
 ) -> Result<Command> {
     let config = |entry: &ring_api::manifest::ConfigEntry| ApplyConfig {
+        private: entry.private.clone(),
         id: ConfigId(request.derive_id(&format!("config/{}/{}", entry.namespace, entry.name)).0),
         namespace: entry.namespace.clone(),
         name: entry.name.clone(),

@@ -6,14 +6,16 @@ use ring_api::query;
 use ring_ca::ids;
 use ring_state::{Command, Config, State};
 use ring_store::Committed;
-use ring_types::{ConfigId, Name, Rule};
+use ring_types::{ConfigId, NOT_SHOWN, Name, Rule, placeholder_message};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
 use super::resource::{Change, Served, find_visible};
 use super::resource_openapi::Descriptions;
+use crate::auth::{Caller, Resource, Verb};
 use crate::body::{Body, Id, Json};
 use crate::error::{ApiError, Result};
+use crate::view::differences::shown_files;
 use crate::{App, view};
 
 impl Served for model::Config {
@@ -21,7 +23,8 @@ impl Served for model::Config {
 
     const DESCRIPTIONS: Descriptions = Descriptions {
         list: "Lists the visible configs, sorted by namespace and name.",
-        get: "One config with its contents.",
+        get: "One config with its contents. The private ones need `reveal=true` and `configs:write`.",
+        get_flags: &["reveal"],
         create: "Creates a config.",
         create_errors: &[409],
         delete: "Deletes a config. A config that a deployment mounts needs `force=true`.",
@@ -34,13 +37,21 @@ impl Served for model::Config {
             id: config.id,
             namespace: config.namespace.to_string(),
             name: config.name.to_string(),
-            data: config.data.clone(),
-            binary: view::base64(&config.binary),
+            data: shown_files(&config.data, &config.private),
+            binary: shown_files(&view::base64(&config.binary), &config.private),
             labels: config.labels.clone(),
             created_at: Some(config.created_at),
             updated_at: Some(config.updated_at),
             version: config.version.0,
         }
+    }
+
+    fn view_one(caller: &Caller, state: &State, config: &Config, query: &str) -> Result<Self> {
+        if !query::flag(query, "reveal")? {
+            return Ok(Self::view(state, config));
+        }
+        caller.require(Verb::Write, Resource::Configs)?;
+        Ok(Self { data: config.data.clone(), binary: view::base64(&config.binary), ..Self::view(state, config) })
     }
 
     async fn create(change: &Change, namespace: Name, name: Name, body: PutConfig) -> Result<Committed> {
@@ -80,6 +91,9 @@ async fn replace_config(
 }
 
 fn contents(body: &PutConfig) -> Result<Contents> {
+    if let Some((key, _)) = body.data.iter().find(|(_, content)| content.contains(NOT_SHOWN)) {
+        return Err(ApiError::violation(&format!("data.{key}"), "config.data", Rule::Invalid, placeholder_message("config")));
+    }
     let wrong =
         |(key, message): (String, String)| ApiError::violation(&format!("binary.{key}"), "config.binary", Rule::Invalid, message);
     body.contents().map_err(wrong)

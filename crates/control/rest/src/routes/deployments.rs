@@ -13,7 +13,7 @@ use ring_types::{DeploymentId, DeploymentStatus, Name};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
-use crate::auth::Caller;
+use crate::auth::{Caller, Resource, Verb, check_security_levels};
 use crate::body::{Id, Json};
 use crate::commit::RequestContext;
 use crate::conditional::ConditionalRead;
@@ -108,7 +108,9 @@ fn runs_on(state: &State, deployment: &Deployment, node: &str) -> bool {
 
 /// One deployment with its instances and its complete specification.
 #[utoipa::path(get, path = "/deployments/{id}", tag = "deployments",
-    params(("id" = String, Path), ("If-None-Match" = Option<String>, Header), ("Prefer" = Option<String>, Header)),
+    params(("id" = String, Path),
+        ("reveal" = Option<bool>, Query, description = "Return the private values, to a caller who may change the deployment"),
+        ("If-None-Match" = Option<String>, Header), ("Prefer" = Option<String>, Header)),
     responses((status = 200, body = model::Deployment), (status = 304), (status = 404, body = ring_api::problem::Problem)))]
 async fn get_deployment(
     Shared(app): Shared<App>,
@@ -116,10 +118,17 @@ async fn get_deployment(
     view: StateView,
     conditional: ConditionalRead,
     Id(id): Id<DeploymentId>,
+    Query(query): Query,
 ) -> Result<Response> {
+    let reveals = ring_api::query::flag(&query, "reveal")?;
     let read = |state: &State, caller: &Caller| {
         let found = find(state, caller, id)?;
-        Ok(view::deployment_with_manifest(state, &found))
+        if !reveals {
+            return Ok(view::deployment_with_manifest(state, &found, view::Private::Hidden));
+        }
+        caller.require(Verb::Write, Resource::Deployments)?;
+        check_security_levels(&app, caller, [(found.spec.name.as_str(), &*found.spec)].into_iter(), state)?;
+        Ok(view::deployment_with_manifest(state, &found, view::Private::Revealed))
     };
     conditional.answer(&app, caller, view.state, vec![Topic::Deployment(id)], read).await
 }

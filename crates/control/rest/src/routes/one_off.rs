@@ -143,7 +143,8 @@ fn missing_data(source: &Deployment, own: &Specification, with_data: bool) -> Ve
 }
 
 fn release_of(state: &State, source: &Deployment) -> Option<u64> {
-    let has_version = |member: &ReleaseMember| member.deployment == Some(source.id) || member.spec == source.spec;
+    let has_version =
+        |member: &ReleaseMember| member.deployment == Some(source.id) || member.spec.is_same_apart_from_origins(&source.spec);
     let mut releases = state.releases_named(&source.spec.namespace, source.membership.release.as_ref()?);
     releases.rfind(|one| one.members.iter().any(has_version)).map(|release| release.number)
 }

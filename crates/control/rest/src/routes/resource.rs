@@ -31,6 +31,11 @@ pub(super) trait Served: Resource {
     /// The object in the form of the API.
     fn view(state: &State, row: &Self::Row) -> Self;
 
+    /// The reply to `GET`, which can depend on the query.
+    fn view_one(_: &Caller, state: &State, row: &Self::Row, _query: &str) -> Result<Self> {
+        Ok(Self::view(state, row))
+    }
+
     /// Checks the body and commits it. The names are already valid, and the caller may use the namespace.
     fn create(change: &Change, namespace: Name, name: Name, body: Self::Create)
     -> impl Future<Output = Result<Committed>> + Send;
@@ -119,8 +124,8 @@ async fn list<T: Served>(caller: Caller, view: StateView, Query(query): Query) -
     Json(rows.into_iter().map(|row| T::view(&view.state, row)).collect())
 }
 
-async fn get<T: Served>(caller: Caller, view: StateView, Id(id): Id<T::Id>) -> Result<Json<T>> {
-    Ok(Json(T::view(&view.state, find_visible::<T>(&view.state, &caller, id)?)))
+async fn get<T: Served>(caller: Caller, view: StateView, Id(id): Id<T::Id>, Query(query): Query) -> Result<Json<T>> {
+    T::view_one(&caller, &view.state, find_visible::<T>(&view.state, &caller, id)?, &query).map(Json)
 }
 
 async fn create<T: Served>(change: Change, Body(body): Body<T::Create>) -> Result<Json<ObjectReply<T>>> {

@@ -14,6 +14,7 @@ const JSON: &str = "application/json";
 pub(super) struct Descriptions {
     pub(super) list: &'static str,
     pub(super) get: &'static str,
+    pub(super) get_flags: &'static [&'static str],
     pub(super) create: &'static str,
     /// Statuses that this kind returns for its own reasons. `openapi::rules` adds the common ones.
     pub(super) create_errors: &'static [u16],
@@ -46,11 +47,15 @@ pub(super) fn of_list<T: Resource>(texts: &Descriptions, create_verb: &str) -> P
 
 /// `GET` and `DELETE` at `PATH/{id}`.
 pub(super) fn of_object<T: Resource>(texts: &Descriptions) -> Paths {
-    let id = || parameter("id", ParameterIn::Path, String::schema());
-    let get = operation::<T>("get", T::NOUN, texts.get, &[]).parameter(id()).response("200", response(reference::<T>()));
-    let flags = texts.delete_flags.iter().map(|flag| parameter(flag, ParameterIn::Query, bool::schema()));
+    let parameters = |flags: &'static [&'static str]| {
+        let flags = flags.iter().map(|flag| parameter(flag, ParameterIn::Query, bool::schema()));
+        Some(std::iter::once(parameter("id", ParameterIn::Path, String::schema())).chain(flags))
+    };
+    let get = operation::<T>("get", T::NOUN, texts.get, &[])
+        .parameters(parameters(texts.get_flags))
+        .response("200", response(reference::<T>()));
     let delete = operation::<T>("delete", T::NOUN, texts.delete, texts.delete_errors)
-        .parameters(Some(std::iter::once(id()).chain(flags)))
+        .parameters(parameters(texts.delete_flags))
         .response("200", response(reference::<RevisionReply>()));
     paths(&format!("{}/{{id}}", T::PATH), [(HttpMethod::Get, get), (HttpMethod::Delete, delete)])
 }

@@ -45,7 +45,7 @@ async fn scale_deployment(
     }
     let (done, state) = app.commit_and_read(&request, Command::ScaleDeployment { id, replicas }).await?;
     let scaled = find(&state, &caller, id)?;
-    let mut object = view::deployment_with_manifest(&state, &scaled);
+    let mut object = view::deployment_with_manifest(&state, &scaled, view::Private::Hidden);
     object.warnings.extend(warnings);
     Ok(Json(ObjectReply { object, revision: done.revision.0 }))
 }

@@ -20,6 +20,7 @@ impl Served for model::Secret {
     const DESCRIPTIONS: Descriptions = Descriptions {
         list: "Lists the visible secrets, without their values.",
         get: "One secret, without its value.",
+        get_flags: &[],
         create: "Creates a secret or replaces its value. An equal value changes nothing.",
         create_errors: &[],
         delete: "Deletes a secret. A secret that a deployment uses needs `force=true`.",

@@ -41,6 +41,7 @@ impl Served for model::Volume {
     const DESCRIPTIONS: Descriptions = Descriptions {
         list: "Lists the visible named volumes.",
         get: "One named volume.",
+        get_flags: &[],
         create: "Creates a named volume. The first instance that mounts it creates its data. With `node`, a deleted volume of the \
                  same name\ncontinues with its id and the data that it left there.",
         create_errors: &[409, 422],

@@ -24,9 +24,29 @@ pub(super) fn exit(state: &State, exit: &ring_types::ExitStatus) -> model::ExitS
     model::ExitStatus::new(exit, node_name(state, exit.node).or_else(|| Some(exit.node.to_string())))
 }
 
+/// Whether a reply has the private values.
+#[derive(Clone, Copy)]
+pub(crate) enum Private {
+    Hidden,
+    Revealed,
+}
+
+impl Private {
+    fn of(self, spec: &Specification) -> Specification {
+        match self {
+            Self::Hidden => spec.without_private(),
+            Self::Revealed => spec.clone(),
+        }
+    }
+}
+
 pub(crate) fn deployment(state: &State, deployment: &Deployment) -> model::Deployment {
+    with_specification(state, deployment, deployment.spec.without_private())
+}
+
+fn with_specification(state: &State, deployment: &Deployment, spec: Specification) -> model::Deployment {
     let (running, ready) = running_and_ready(state, deployment);
-    let spec = &*deployment.spec;
+    let options = (&spec).into();
     model::Deployment {
         id: deployment.id,
         created_at: deployment.created_at,
@@ -41,32 +61,32 @@ pub(crate) fn deployment(state: &State, deployment: &Deployment) -> model::Deplo
         name: spec.name.to_string(),
         kind: spec.kind,
         runtime: spec.runtime,
-        image: spec.image.clone(),
+        image: spec.image,
         image_digest: deployment.image_digest.clone().or_else(|| own_digest(state, deployment)),
-        command: spec.command.clone(),
+        command: spec.command,
         replicas: running,
         ready_replicas: ready_replicas(state, deployment, ready),
         desired_replicas: deployment.desired_replicas(),
-        ports: spec.ports.clone(),
-        labels: spec.labels.clone(),
-        environment: spec.environment.clone(),
-        volumes: spec.volumes.clone(),
+        ports: spec.ports,
+        labels: spec.labels,
+        environment: spec.environment,
+        volumes: spec.volumes,
         resources: spec.resources,
-        health_checks: spec.health_checks.clone(),
-        config: spec.config.clone(),
+        health_checks: spec.health_checks,
+        config: spec.config,
         network: model::Network { mode: spec.network },
-        allow_from: spec.allow_from.clone(),
+        allow_from: spec.allow_from,
         virtual_ip: deployment.virtual_ip,
         autoscale: spec.autoscale,
-        placement: spec.placement.clone(),
+        placement: spec.placement,
         restart: spec.restart,
         timeout: spec.timeout,
         retries: spec.retries,
-        depends_on: spec.depends_on.clone(),
+        depends_on: spec.depends_on,
         on_node_loss: on_node_loss(deployment),
         stop_grace: Some(spec.stop_grace),
         stop_on_disconnect: spec.stop_on_disconnect,
-        options: spec.into(),
+        options,
         run: deployment.run.as_ref().map(jobs::origin),
         indexes: state.index_progress(deployment.id).map(jobs::counts),
         parent_id: deployment.parent,
@@ -85,8 +105,13 @@ pub(crate) fn deployment(state: &State, deployment: &Deployment) -> model::Deplo
 }
 
 /// A deployment with the parts that lists omit.
-pub(crate) fn deployment_with_manifest(state: &State, found: &Deployment) -> model::Deployment {
-    model::Deployment { manifest: Some(manifest(&found.spec)), previous: previous_version(found), ..deployment(state, found) }
+pub(crate) fn deployment_with_manifest(state: &State, found: &Deployment, private: Private) -> model::Deployment {
+    let spec = private.of(&found.spec);
+    model::Deployment {
+        manifest: Some(manifest(&spec)),
+        previous: previous_version(found),
+        ..with_specification(state, found, spec)
+    }
 }
 
 fn manifest(spec: &Specification) -> Map<String, Value> {
@@ -95,7 +120,7 @@ fn manifest(spec: &Specification) -> Map<String, Value> {
 
 fn previous_version(found: &Deployment) -> Option<model::PreviousVersion> {
     let target = found.rollback_target()?;
-    Some(model::PreviousVersion { manifest: manifest(&target.spec), image_digest: target.image_digest.clone() })
+    Some(model::PreviousVersion { manifest: manifest(&target.spec.without_private()), image_digest: target.image_digest.clone() })
 }
 
 /// Corrects the number of `serving` instances. A completed slot counts, and `replicas: all` omits the nodes that it does not desire.

@@ -5,27 +5,34 @@ use std::collections::BTreeMap;
 use ring_api::manifest::to_manifest;
 use ring_api::model::{FieldChange, NOT_SHOWN};
 use ring_state::{Config, Deployment, RegistryPassword, State};
-use ring_types::{MountSpec, Specification, VolumeKind};
+use ring_types::{MountSpec, Specification, VolumeKind, file_without_private};
 use serde_json::{Value, json};
 
-use super::field_changes::changes;
+use super::field_changes::{Compared, changes};
 use super::objects::base64;
 
 /// The fields of a new deployment that do not have the default value of its kind.
 pub(crate) fn new_fields(spec: &Specification) -> Vec<FieldChange> {
     let plain = Specification::new(spec.namespace.clone(), spec.name.clone(), spec.kind, spec.runtime, "");
     let new = |change: FieldChange| FieldChange { from: Value::Null, ..change };
-    changes(&to_manifest(&plain), &to_manifest(spec)).into_iter().map(new).collect()
+    changes(&compared(&plain, to_manifest), &compared(spec, to_manifest)).into_iter().map(new).collect()
 }
 
 pub(crate) fn changed_fields(from: &Specification, to: &Specification) -> Vec<FieldChange> {
     // A manifest omits the default of `on_node_loss`, which would then appear as null.
-    let compared = |spec: &Specification| {
+    let fields = |spec: &Specification| {
         let mut fields = to_manifest(spec);
         fields["on_node_loss"] = spec.on_node_loss.as_str().into();
         fields
     };
-    changes(&compared(from), &compared(to))
+    changes(&compared(from, fields), &compared(to, fields))
+}
+
+/// The origins of values are no change.
+fn compared(spec: &Specification, fields: fn(&Specification) -> Value) -> Compared {
+    let mut real = fields(spec);
+    real["private"] = Value::Null;
+    Compared { real, shown: fields(&spec.without_private()) }
 }
 
 /// Reports that the registry password changes, without its value.
@@ -60,10 +67,19 @@ pub(crate) fn contents(
     data: &BTreeMap<String, String>,
     binary: &BTreeMap<String, Vec<u8>>,
     labels: &BTreeMap<String, String>,
-) -> Value {
-    json!({ "data": data, "binary": base64(binary), "labels": labels })
+    private: &[String],
+) -> Compared {
+    let binary = base64(binary);
+    Compared {
+        real: json!({ "data": data, "binary": binary, "labels": labels }),
+        shown: json!({ "data": shown_files(data, private), "binary": shown_files(&binary, private), "labels": labels }),
+    }
 }
 
-pub(crate) fn stored_contents(config: &Config) -> Value {
-    contents(&config.data, &config.binary, &config.labels)
+pub(crate) fn stored_contents(config: &Config) -> Compared {
+    contents(&config.data, &config.binary, &config.labels, &config.private)
+}
+
+pub(crate) fn shown_files(files: &BTreeMap<String, String>, private: &[String]) -> BTreeMap<String, String> {
+    files.iter().map(|(key, content)| (key.clone(), file_without_private(key, content, private))).collect()
 }

@@ -1,25 +1,47 @@
 //! Compares two JSON values by field.
 
 use ring_api::model::FieldChange;
-use serde_json::Value;
+use serde_json::value::Index;
+use serde_json::{Map, Value};
+
+/// A value, and the same one without its private parts. Both have the same structure.
+pub(crate) struct Compared {
+    pub(crate) real: Value,
+    pub(crate) shown: Value,
+}
+
+impl Compared {
+    pub(crate) const NONE: Self = Self { real: Value::Null, shown: Value::Null };
+
+    const fn part(&self) -> Part<'_> {
+        Part { real: &self.real, shown: &self.shown }
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Part<'a> {
+    real: &'a Value,
+    shown: &'a Value,
+}
+
+impl Part<'_> {
+    fn get(self, index: impl Index + Copy) -> Self {
+        Self { real: &self.real[index], shown: &self.shown[index] }
+    }
+}
 
 /// All fields that differ, with their paths. A missing field, null, and an empty list or map are equal.
-pub(crate) fn changes(from: &Value, to: &Value) -> Vec<FieldChange> {
+pub(crate) fn changes(from: &Compared, to: &Compared) -> Vec<FieldChange> {
     let mut found = Vec::new();
-    compare("", from, to, &mut found);
+    compare("", from.part(), to.part(), &mut found);
     found
 }
 
-/// All fields of a new object.
-pub(crate) fn added(to: &Value) -> Vec<FieldChange> {
-    changes(&Value::Null, to)
-}
-
-fn compare(path: &str, from: &Value, to: &Value, found: &mut Vec<FieldChange>) {
-    if from == to || (is_empty(from) && is_empty(to)) {
+fn compare(path: &str, from: Part<'_>, to: Part<'_>, found: &mut Vec<FieldChange>) {
+    if from.real == to.real || (is_empty(from.real) && is_empty(to.real)) {
         return;
     }
-    match (from, to) {
+    match (from.real, to.real) {
         (Value::Object(_), Value::Object(_)) => maps(path, from, to, found),
         // An added or removed list item is reported as a whole, and so is a reference to a secret.
         (Value::Object(_), Value::Null) | (Value::Null, Value::Object(_)) if !path.contains(['.', '[']) => {
@@ -27,21 +49,19 @@ fn compare(path: &str, from: &Value, to: &Value, found: &mut Vec<FieldChange>) {
         }
         (Value::Array(old), Value::Array(new)) if old.iter().chain(new).all(Value::is_object) => {
             for index in 0..old.len().max(new.len()) {
-                let item = |list: &[Value]| list.get(index).cloned().unwrap_or_default();
-                compare(&format!("{path}[{index}]"), &item(old), &item(new), found);
+                compare(&format!("{path}[{index}]"), from.get(index), to.get(index), found);
             }
         }
-        _ => found.push(FieldChange { path: path.to_owned(), from: normalize(from), to: normalize(to) }),
+        _ => found.push(FieldChange { path: path.to_owned(), from: normalize(from.shown), to: normalize(to.shown) }),
     }
 }
 
-fn maps(path: &str, from: &Value, to: &Value, found: &mut Vec<FieldChange>) {
-    let keys = |value: &Value| value.as_object().map_or_default(|map| map.keys().cloned().collect::<Vec<_>>());
-    let all: std::collections::BTreeSet<_> = keys(from).into_iter().chain(keys(to)).collect();
+fn maps(path: &str, from: Part<'_>, to: Part<'_>, found: &mut Vec<FieldChange>) {
+    let all: std::collections::BTreeSet<_> =
+        [from, to].iter().filter_map(|one| one.real.as_object()).flat_map(Map::keys).collect();
     for key in all {
-        let field = |value: &Value| value.get(&key).cloned().unwrap_or_default();
         let inner = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
-        compare(&inner, &field(from), &field(to), found);
+        compare(&inner, from.get(key), to.get(key), found);
     }
 }
 
@@ -64,6 +84,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    fn changes(from: &Value, to: &Value) -> Vec<FieldChange> {
+        let [from, to] = [from, to].map(|value| Compared { real: value.clone(), shown: value.clone() });
+        super::changes(&from, &to)
+    }
 
     fn all(from: &Value, to: &Value) -> Vec<String> {
         changes(from, to).iter().map(|change| format!("{}: {} -> {}", change.path, change.from, change.to)).collect()
@@ -103,7 +128,8 @@ mod tests {
 
     #[test]
     fn a_new_object_reports_every_field() {
-        let paths: Vec<_> = added(&json!({ "data": { "a": "1", "b": "2" }, "labels": {} })).into_iter().map(|c| c.path).collect();
+        let paths: Vec<_> =
+            changes(&Value::Null, &json!({ "data": { "a": "1", "b": "2" }, "labels": {} })).into_iter().map(|c| c.path).collect();
         assert_eq!(paths, ["data.a", "data.b"]);
     }
 }

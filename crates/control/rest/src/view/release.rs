@@ -42,7 +42,8 @@ fn member(stored: &ReleaseMember) -> model::ReleaseMember {
 pub(crate) fn release_details(state: &State, stored: &Release, caller: &Caller) -> model::ReleaseDetails {
     let mut details = model::ReleaseDetails::default();
     details.release = release(stored);
-    let deployments = stored.members.iter().map(|member| (member.spec.name.to_string(), to_manifest(&member.spec)));
+    let deployments =
+        stored.members.iter().map(|member| (member.spec.name.to_string(), to_manifest(&member.spec.without_private())));
     let watch = Some(stored.watch).filter(|watch| ![Span::ZERO, ReleasePolicy::WATCH].contains(watch));
     let policy = ReleasePolicy { name: stored.name.clone(), on_failure: stored.on_failure, watch };
     details.manifest.insert("release".to_owned(), release_to_manifest(&policy));
@@ -55,7 +56,7 @@ pub(crate) fn release_details(state: &State, stored: &Release, caller: &Caller) 
 }
 
 fn config(stored: &Config) -> Value {
-    let mut config = stored_contents(stored);
+    let mut config = stored_contents(stored).shown;
     config["namespace"] = stored.namespace.as_str().into();
     config["name"] = stored.name.as_str().into();
     config

@@ -6,10 +6,9 @@ use std::sync::Arc;
 use ring_api::model::{self, FieldChange, ReleaseChange, ReleaseEffect, ReleaseObject, Warning, WarningKind};
 use ring_state::{Config, Deployment, RegistryPassword, Release, ReleaseMember, ReleaseOutcome, State};
 use ring_types::{Name, Specification};
-use serde_json::Value;
 
 use super::differences::{changed_fields, changed_password, new_fields, stored_contents};
-use super::field_changes::changes;
+use super::field_changes::{Compared, changes};
 use crate::auth::{Caller, Resource, Verb};
 
 /// The compared parts of a deployment or of a member of a release.
@@ -61,7 +60,7 @@ pub(crate) fn config_change(from: Option<&Arc<Config>>, to: &Config, caller: &Ca
     let effect = if from.is_some() { ReleaseEffect::Changed } else { ReleaseEffect::Added };
     let mut change = change(ReleaseObject::Config, &to.name, effect);
     if caller.has_permission(Verb::Read, Resource::Configs) {
-        change.fields = changes(&from.map_or(Value::Null, |from| stored_contents(from)), &stored_contents(to));
+        change.fields = changes(&from.map_or(Compared::NONE, |from| stored_contents(from)), &stored_contents(to));
     } else {
         change
             .warnings

@@ -43,7 +43,7 @@ async fn a_suspended_schedule_starts_a_valid_manual_run_once() {
     let resumed = admin.post(&format!("/schedules/{id}/resume"), &json!({})).await.expect(200);
     assert!(resumed["next_run_at"].as_str().unwrap().contains("-02-29T03:17:00"), "{resumed}");
     assert_eq!(resumed["runs"].as_array().unwrap().len(), 1, "{resumed}");
-    let run = admin.get(&format!("/deployments/{}", resumed["runs"][0]["id"].as_str().unwrap())).await.expect(200);
+    let run = admin.get(&format!("/deployments/{}?reveal=true", resumed["runs"][0]["id"].as_str().unwrap())).await.expect(200);
     assert_eq!((&run["run"]["schedule"], &run["environment"]["A"]), (&json!("backup"), &json!("1")));
 
     let dependency = json!({ "depends_on": [{ "deployment": "backup", "condition": "completed" }] });

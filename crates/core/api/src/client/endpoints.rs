@@ -93,6 +93,16 @@ impl Client {
         self.get_at(&format!("/deployments/{id}")).await
     }
 
+    /// Like [`Client::deployment`], with the private values. The caller must be allowed to change the deployment.
+    pub async fn reveal_deployment(&self, id: DeploymentId) -> Reply<Deployment> {
+        self.get_at(&format!("/deployments/{id}?reveal=true")).await
+    }
+
+    /// Returns a config with its private contents. It needs the scope `configs:write`.
+    pub async fn reveal_config(&self, id: ring_types::ConfigId) -> Reply<crate::model::Config> {
+        self.get_at(&format!("/configs/{id}?reveal=true")).await
+    }
+
     /// The same as [`Client::deployment`].
     pub async fn deployment_details(&self, id: DeploymentId) -> Reply<Deployment> {
         self.deployment(id).await

@@ -62,6 +62,8 @@ pub struct ConfigEntry {
     pub binary: BTreeMap<String, Vec<u8>>,
     /// Labels.
     pub labels: BTreeMap<String, String>,
+    /// The sorted keys with private contents.
+    pub private: Vec<String>,
 }
 
 /// A deployment of a manifest.

@@ -14,6 +14,7 @@ pub(crate) mod fields;
 mod files;
 pub(crate) mod list_json;
 mod local_mounts;
+mod origins;
 mod read;
 mod request;
 mod schema;

@@ -53,10 +53,15 @@ pub fn release_to_manifest(ReleasePolicy { name, on_failure, watch }: &ReleasePo
     present([("name", json!(name)), ("on_failure", json!(on_failure)), ("watch", watch.to_json())])
 }
 
-fn config_json(ConfigEntry { label: _, namespace, name, data, binary, labels }: &ConfigEntry) -> Json {
+fn config_json(ConfigEntry { label: _, namespace, name, data, binary, labels, private }: &ConfigEntry) -> Json {
     let binary: BTreeMap<_, _> = binary.iter().map(|(key, bytes)| (key, STANDARD.encode(bytes))).collect();
-    let mut fields =
-        present([("namespace", json!(namespace)), ("name", json!(name)), ("binary", json!(binary)), ("labels", json!(labels))]);
+    let mut fields = present([
+        ("namespace", json!(namespace)),
+        ("name", json!(name)),
+        ("binary", json!(binary)),
+        ("labels", json!(labels)),
+        ("private", json!(private)),
+    ]);
     // A config without contents needs the empty map.
     fields["data"] = json!(data);
     fields

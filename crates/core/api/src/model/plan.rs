@@ -6,8 +6,7 @@ use utoipa::ToSchema;
 
 use super::{AppliedRelease, ApplyOutcome, ApplyReply, words};
 
-/// Placeholder for secret values.
-pub const NOT_SHOWN: &str = "(not shown)";
+pub use ring_types::NOT_SHOWN;
 
 /// A field that would change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

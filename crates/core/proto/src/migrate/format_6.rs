@@ -1,6 +1,7 @@
 //! From format 6 to 7. A cluster of format 6 still had data and agents of earlier formats, which its rules handled one by one.
 
 mod defaults;
+mod origins;
 
 use std::sync::Arc;
 
@@ -90,6 +91,8 @@ fn state(state: &mut State) {
     pin_secrets(state);
     edit_specifications(state, remove_repeats);
     edit_specifications(state, defaults::keep_anonymous_volumes);
+    edit_specifications(state, origins::mark_values);
+    origins::mark_configs(state);
     defaults::schedule_snapshots(state);
     defaults::keep_host_access(state);
 }

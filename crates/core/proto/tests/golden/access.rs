@@ -1,6 +1,6 @@
 //! Examples of the fields that limit the access of users, tokens and instances.
 
-use ring_state::{Account, Command, Namespace, NewUser, Role, UserUpdate};
+use ring_state::{Account, ApplyConfig, Command, Namespace, NewUser, Role, UserUpdate};
 use ring_types::{Networks, Revision, Specification, Timestamp};
 
 use crate::{USER, check_wire, name, network, spec};
@@ -22,4 +22,10 @@ fn the_limits_of_users_and_namespaces_keep_their_bytes() {
 fn the_networks_of_a_deployment_keep_their_bytes() {
     let networks = Networks { open: vec!["front".to_owned()], internal: vec!["back".to_owned()] };
     check_wire("separated_spec", &Specification { networks, ..spec::plain() });
+}
+
+#[test]
+fn the_places_of_private_values_keep_their_bytes() {
+    check_wire("private_spec", &Specification { private: vec!["command[1]".to_owned()], ..spec::plain() });
+    check_wire("private_config", &ApplyConfig { private: vec!["key".to_owned()], ..crate::command::config() });
 }

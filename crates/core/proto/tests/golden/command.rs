@@ -107,8 +107,9 @@ pub(crate) fn carrying() -> Command {
     Command::Apply { namespaces, configs, deployments: vec![one], force: false, rollout_deadline: None, secrets: Vec::new() }
 }
 
-fn config() -> ApplyConfig {
+pub(crate) fn config() -> ApplyConfig {
     ApplyConfig {
+        private: Vec::new(),
         id: CONFIG,
         namespace: name("shop"),
         name: name("settings"),

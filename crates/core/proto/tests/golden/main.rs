@@ -385,6 +385,8 @@ const OTHER_EXAMPLES: &[&str] = &[
     "limited_user_update",
     "raised_namespace",
     "separated_spec",
+    "private_spec",
+    "private_config",
     "manual_backup",
     "entry",
     "spec_full",

@@ -66,6 +66,7 @@ fn objects() -> Vec<Row> {
         Row::Certificate(Arc::new(crate::ingress::certificate())),
         Row::Secret(Arc::new(secret())),
         Row::Config(Arc::new(Config {
+            private: Vec::new(),
             id: CONFIG,
             namespace: name("shop"),
             name: name("settings"),
@@ -380,6 +381,7 @@ pub(crate) fn fourth_level() -> [(&'static str, Row); 5] {
         network: false,
     };
     let config = Config {
+        private: Vec::new(),
         id: CONFIG,
         namespace: name("shop"),
         name: name("settings"),

@@ -12,6 +12,6 @@ pub(crate) fn delete() -> PlainCommand {
 
 pub(crate) fn commands() -> Vec<PlainCommand> {
     let (data, labels) = (map(&[("app.toml", "a = 1\n")]), map(&[("tier", "front")]));
-    let object = Config::draft(CONFIG, name("shop"), name("settings"), data, BTreeMap::new(), labels);
+    let object = Config::draft(CONFIG, name("shop"), name("settings"), data, BTreeMap::new(), labels, Vec::new());
     vec![PlainCommand::Put { object, create: true }, delete()]
 }

@@ -27,7 +27,7 @@ fn pinned(number: u64) -> PinnedConfigs {
 
 fn config() -> ApplyConfig {
     let (data, binary, labels) = (map(&[("conf", "text")]), [("logo".to_owned(), vec![0xff])].into(), map(&[("tier", "web")]));
-    ApplyConfig { id: CONFIG, namespace: name("shop"), name: name("site"), data, binary, labels }
+    ApplyConfig { id: CONFIG, namespace: name("shop"), name: name("site"), data, binary, labels, private: Vec::new() }
 }
 
 pub(crate) fn promote() -> ReleaseCommand {
@@ -120,8 +120,19 @@ pub(crate) fn rows() -> Vec<Row> {
         watch: Span::ZERO,
         failed_member: None,
     };
-    let ApplyConfig { id, namespace, name, data, binary, labels } = config();
-    let config = Config { id, namespace, name, data, binary, labels, created_at: AT, updated_at: LATER, version: Revision(8) };
+    let ApplyConfig { id, namespace, name, data, binary, labels, .. } = config();
+    let config = Config {
+        id,
+        namespace,
+        name,
+        data,
+        binary,
+        labels,
+        private: Vec::new(),
+        created_at: AT,
+        updated_at: LATER,
+        version: Revision(8),
+    };
     vec![Row::Release(Arc::new(release)), Row::ConfigVersion(Arc::new(ConfigVersion { number: 2, config: Arc::new(config) }))]
 }
 

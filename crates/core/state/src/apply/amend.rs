@@ -103,6 +103,10 @@ impl Tx<'_> {
         if *current.spec == spec {
             return false;
         }
+        if spec.is_same_apart_from_origins(&current.spec) {
+            self.replace_spec(current, spec);
+            return false;
+        }
         // An earlier exit can have a successor, so it must not become the result of its slot.
         self.clear_ended(current.id, |i| i.finishes_slot(&current.spec) != i.finishes_slot(&spec));
         let has_effect = has_data
@@ -193,7 +197,7 @@ pub(super) fn equal_apart_from_policies(old: &Specification, new: &Specification
     Specification { replicas: new.replicas, ..amended } == *new
 }
 
-/// `spec` with the policies of `requested` for restarts, updates and data. They concern no running process, so no instance restarts.
+/// `spec` with the policies of `requested` for restarts, updates and data, and with its origins. They concern no running process.
 fn with_policies(spec: &Specification, requested: &Specification) -> Specification {
     let mut amended = Specification {
         restart: requested.restart,
@@ -202,6 +206,7 @@ fn with_policies(spec: &Specification, requested: &Specification) -> Specificati
         round_robin: requested.round_robin,
         update: requested.update,
         reschedule_with_data: requested.reschedule_with_data,
+        private: requested.private.clone(),
         ..spec.clone()
     };
     for (mount, requested) in amended.volumes.iter_mut().zip(&requested.volumes) {

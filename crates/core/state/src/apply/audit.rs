@@ -96,7 +96,8 @@ fn add_reply_objects(objects: &mut Objects, (before, after): (&State, &State), r
             listed.push(object("deployment", &found.spec.name, id, outcome));
             if let Some(one_off) = found.spec.one_off.as_ref().filter(|_| before.deployment(id).is_none()) {
                 // Arguments can contain secrets.
-                let program = found.spec.program().map_or("", String::as_str);
+                let shown = found.spec.without_private();
+                let program = shown.program().map_or("", String::as_str);
                 listed.push(object("deployment", &one_off.source, "", &format!("source of a job that runs {program:.200}")));
             }
         }

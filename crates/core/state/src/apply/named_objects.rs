@@ -115,12 +115,18 @@ impl Tx<'_> {
         labels: &BTreeMap<String, String>,
         create: bool,
     ) -> CommandResult {
-        self.put_plain(Config::draft(id, namespace.clone(), name.clone(), data.clone(), binary.clone(), labels.clone()), create)
+        // This command does not know the origin of a content, so a private key stays private.
+        let mut private = self.state.config_named(namespace, name).map_or_default(|current| current.private.clone());
+        private.retain(|key| data.contains_key(key) || binary.contains_key(key));
+        self.put_plain(
+            Config::draft(id, namespace.clone(), name.clone(), data.clone(), binary.clone(), labels.clone(), private),
+            create,
+        )
     }
 
     pub(super) fn apply_config(&mut self, request: &ApplyConfig) {
-        let ApplyConfig { id, namespace, name, data, binary, labels } = request.clone();
-        self.store_plain(Config::draft(id, namespace, name, data, binary, labels));
+        let ApplyConfig { id, namespace, name, data, binary, labels, private } = request.clone();
+        self.store_plain(Config::draft(id, namespace, name, data, binary, labels, private));
     }
 }
 

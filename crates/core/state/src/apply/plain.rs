@@ -1,8 +1,10 @@
 //! Commands for the objects of all plain kinds.
 
+use std::sync::Arc;
+
 use super::{CommandResult, Tx};
 use crate::commands::refusal::{full_name, reason};
-use crate::{PlainCommand, PlainId, PlainObject, RefusalReason, Reply, Table};
+use crate::{Config, PlainCommand, PlainId, PlainObject, RefusalReason, Reply, Row, Table};
 
 impl Tx<'_> {
     pub(super) fn apply_plain_command(&mut self, command: &PlainCommand) -> CommandResult {
@@ -41,10 +43,19 @@ impl Tx<'_> {
     /// An object with the same contents stays unchanged, and keeps its version. Returns whether the object has changed.
     pub(super) fn write_plain(&mut self, object: PlainObject) -> bool {
         let namespace = object.names().0.clone();
+        self.take_origins(&object);
         let Some(row) = object.into_changed_row(self.state, self.at, self.revision) else { return false };
         self.ensure_namespace(&namespace);
         self.put(row);
         true
+    }
+
+    /// Other private keys are no change of a config, because its instances get the same files.
+    fn take_origins(&mut self, PlainObject::Config(new): &PlainObject) {
+        let current = self.state.config_named(&new.namespace, &new.name);
+        if let Some(current) = current.filter(|current| current.private != new.private && current.has_same_contents(new)) {
+            self.put(Row::Config(Arc::new(Config { private: new.private.clone(), ..Config::clone(current) })));
+        }
     }
 
     pub(super) fn delete_plain(&mut self, id: PlainId, force: bool) -> CommandResult {

@@ -130,6 +130,7 @@ impl Tx<'_> {
         let mut spec = Specification { name, schedule: None, ..Specification::clone(&job.spec) };
         spec.environment.insert(Schedule::TIME_VARIABLE.to_owned(), EnvValue::Plain(scheduled_at.whole_seconds()));
         spec.environment.extend(request.environment.iter().map(|(key, value)| (key.clone(), EnvValue::Plain(value.clone()))));
+        spec.mark_private(request.environment.keys().map(|name| ring_types::ValuePlace::Variable(name).to_string()));
         let registry_password = job.registry_password.clone();
         let new = ApplyDeployment { registry_password, ..ApplyDeployment::new(request.run, Arc::new(spec)) };
         self.create(&new, &Predecessor::Deleting(None));

@@ -395,6 +395,8 @@ pub struct ApplyConfig {
     /// Contents that are not UTF-8, by key.
     pub binary: BTreeMap<String, Vec<u8>>,
     pub labels: BTreeMap<String, String>,
+    /// The sorted keys with private contents.
+    pub private: Vec<String>,
 }
 
 /// One deployment of a manifest.

@@ -23,7 +23,7 @@ fn serving() -> World {
 }
 
 fn put_site(world: &mut World, text: &str) {
-    let ApplyConfig { id, namespace, name, data, binary, labels } = site(text);
+    let ApplyConfig { id, namespace, name, data, binary, labels, .. } = site(text);
     assert_eq!(world.run(Command::PutConfig { id, namespace, name, data, binary, labels, create: false }), Reply::Done);
 }
 

@@ -65,6 +65,8 @@ impl Specification {
         let mut job = self.inherited_settings(&own.name);
         (job.command, job.timeout) = (own.command.clone(), own.timeout.or(Some(OneOff::TIMEOUT)));
         job.environment.extend(own.environment.clone());
+        // A shell has replaced the variables of an option, so each value can come from one.
+        job.mark_private(own.environment.keys().map(|name| crate::ValuePlace::Variable(name).to_string()));
         job.process.entrypoint = own.process.entrypoint.clone().or(job.process.entrypoint);
         job.process.working_dir = own.process.working_dir.clone().or(job.process.working_dir);
         if stdin || tty {
@@ -97,6 +99,7 @@ impl Specification {
             config,
             network,
             networks,
+            private,
             placement,
             stop_grace,
             container,
@@ -139,6 +142,11 @@ impl Specification {
             config: config.clone(),
             network: *network,
             networks: networks.clone(),
+            private: private
+                .iter()
+                .filter(|name| name.starts_with("environment") || name.starts_with("entrypoint"))
+                .cloned()
+                .collect(),
             placement: Placement { nodes, constraints, ..Placement::default() },
             stop_grace: *stop_grace,
             container: container.clone(),

@@ -2,7 +2,7 @@
 
 use crate::{EnvValue, Specification};
 
-const WORDS: [&str; 9] = ["PASSWORD", "PASSWD", "PASS", "PWD", "SECRET", "TOKEN", "KEY", "APIKEY", "CREDENTIALS"];
+const WORDS: [&str; 10] = ["PASSWORD", "PASSPHRASE", "PASSWD", "PASS", "PWD", "SECRET", "TOKEN", "KEY", "APIKEY", "CREDENTIALS"];
 /// The option of Redis and its relatives.
 const REQUIRE_PASSWORD: &str = "--requirepass";
 

@@ -195,8 +195,12 @@ fn health_checks(found: &mut SecurityCheck<'_>) {
         if let Probe::Http { url } = &check.kind
             && !targets_instance(url)
         {
-            let what = format!("health checks of other hosts, such as '{url}'");
-            found.add(&format!("health_checks[{i}].url"), "health_check", &what, "use localhost as the host of the URL");
+            found.add(
+                &format!("health_checks[{i}].url"),
+                "health_check",
+                "health checks of other hosts",
+                "use localhost as the host of the URL",
+            );
         }
     }
 }

@@ -175,6 +175,9 @@ pub struct Specification {
     pub one_off: Option<Box<OneOff>>,
     #[serde(default, skip_serializing_if = "Networks::is_default")]
     pub networks: Networks,
+    /// The sorted names of the places with private values. See [`crate::ValuePlace`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub private: Vec<String>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -231,6 +234,7 @@ impl Specification {
             round_robin: false,
             one_off: None,
             networks: Networks::default(),
+            private: Vec::new(),
         }
     }
 

@@ -13,7 +13,7 @@ use std::sync::{Arc, Weak};
 use ring_runtime::{AnonymousVolumes, ExecSession, Observed, Runtime, RuntimeError, RuntimeErrorKind, now};
 use ring_state::InstanceReport;
 use ring_support::jitter;
-use ring_types::{Goal, InstanceId, Name, RuntimeKind, Span, Specification};
+use ring_types::{ExitOutcome, Goal, InstanceId, Name, RuntimeKind, Span, Specification};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::context::Context;
@@ -309,7 +309,13 @@ impl InstanceTask {
         Ok(())
     }
 
-    async fn write(&mut self, record: Record, durability: Durability) -> Result<(), LedgerError> {
+    async fn write(&mut self, mut record: Record, durability: Durability) -> Result<(), LedgerError> {
+        if let Some(ExitOutcome::NotStarted { message, .. } | ExitOutcome::CommandError { message, .. }) =
+            record.exit.as_mut().map(|exit| &mut exit.outcome)
+            && let Desired::Assigned(assignment) = &self.desired
+        {
+            *message = assignment.spec.hide_in_start_error(message);
+        }
         // A user can delete the archived output as soon as the cluster knows of the removal.
         if record.phase == Phase::Removed && self.is_job() {
             self.context.disks.archive.release(self.instance).await;

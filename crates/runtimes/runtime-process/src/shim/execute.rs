@@ -41,7 +41,7 @@ pub(super) fn enter_working_dir(record: &Record, work: &Path) -> io::Result<()> 
 
 /// Executes the program with the user and the control group of the instance, in its own process group.
 pub(super) fn execute(order: &StartOrder, dir: &InstanceDir, cgroup: Option<&Cgroup>) -> ExecuteResult {
-    let Some(mut command) = command(&order.record.command, &order.environment, &order.record, &dir.work()) else {
+    let Some(mut command) = command(&order.command, &order.environment, &order.record, &dir.work()) else {
         return failed(not_started(StartFailure::Create, "the command is empty"), "the command is empty".to_owned());
     };
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);

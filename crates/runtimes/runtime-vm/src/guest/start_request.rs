@@ -26,7 +26,8 @@ pub(crate) fn workload_spec(
     };
     let contents = secrets.ok_or_else(secrets_lost)?;
     let process = &record.spec.process;
-    let argv = argv(image, process.entrypoint.as_deref(), &record.spec.command);
+    let (entrypoint, command) = contents.program.unwrap_or_else(|| (process.entrypoint.clone(), record.spec.command.clone()));
+    let argv = argv(image, entrypoint.as_deref(), &command);
     if argv.is_empty() {
         let message = format!("image '{}' has no command: set `command` in the deployment", record.spec.image);
         return Err(RuntimeError::start(StartFailure::Create, message));

@@ -49,7 +49,7 @@ pub(crate) enum BootSource {
 
 impl InstanceRecord {
     pub(crate) fn new(workload: &Workload, boot: BootSource, image_volumes: ImageVolumes, (cpus, memory): (u32, Memory)) -> Self {
-        let mut spec = (*workload.spec).clone();
+        let mut spec = workload.spec.without_private();
         spec.environment.clear();
         spec.config = ImageConfig { user: spec.config.user, ..ImageConfig::default() };
         let volume_ids = workload.volume_ids.clone();

@@ -16,6 +16,8 @@ pub(crate) const NAME: &str = "ring-vm-env";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SecretContents {
     pub(crate) environment: BTreeMap<String, String>,
+    /// The entrypoint and the command with their private words. None if an earlier release has stored all of them in the record.
+    pub(crate) program: Option<(Option<Vec<String>>, Vec<String>)>,
     /// Configs and secrets.
     pub(crate) files: Vec<StoredFile>,
 }
@@ -42,6 +44,7 @@ impl SecretContents {
             secret: file.secret,
         };
         let files = workload.files.iter().map(to_stored).collect();
-        Self { environment: workload.environment.clone(), files }
+        let program = Some((workload.spec.process.entrypoint.clone(), workload.spec.command.clone()));
+        Self { environment: workload.environment.clone(), program, files }
     }
 }

@@ -143,7 +143,8 @@ impl Machine {
             }
             MachineEnd::UnknownUser(message) => Self::outcome(MachineEnd::StartFailed(StartFailure::Create, message), killed),
             MachineEnd::CommandFailed(code, message) => {
-                let detail = Some(message.clone());
+                // The message names the program, which can be private.
+                let detail = Some("cannot execute the command".to_owned());
                 (ExitOutcome::CommandError { code, message }, None, detail)
             }
             MachineEnd::Killed => (killed_by_us, None, None),

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use ring_api::manifest::client_fields::{convert_relative_mounts, replace_variables, take_client_fields};
+use ring_api::manifest::client_fields::{convert_relative_mounts, mark_private_files, replace_variables, take_client_fields};
 use ring_api::manifest::{
     Defaults, ENV_FILE, EnvReader, Interpolated, MAX_MISTAKES, Manifest, ManifestError, Needed, Node, Variables, expand,
     set_defaults, take_in_files_as_bytes,
@@ -165,6 +165,7 @@ fn from_tree(mut tree: Node, source: Source<'_>, mut found: Interpolated) -> Res
     let programs = local_files::Programs::find(&tree, folder);
     let (fields, violations) = take_client_fields(&mut tree, namespace);
     found.violations.extend(violations);
+    mark_private_files(&mut tree, |path| local_files::is_private(&folder.join(path)));
     let files = take_in_files_as_bytes(&mut tree, |path, replace| {
         let bytes = input::read_bytes(&folder.join(path));
         let bytes = bytes.map_err(|error| format!("cannot read '{path}': {error}"))?;
@@ -192,13 +193,25 @@ fn from_tree(mut tree: Node, source: Source<'_>, mut found: Interpolated) -> Res
     }
 }
 
-/// The request as YAML for people, without registry passwords and the values of secrets.
+/// The request as YAML for people, without registry passwords, private values and the values of secrets.
 pub(super) fn redacted_yaml(manifest: &Manifest) -> Result<String, CliError> {
     let mut shown = Manifest { secret_values: Vec::new(), ..manifest.clone() };
     for password in shown.deployments.iter_mut().filter_map(|entry| entry.registry_password.as_mut()) {
         ring_api::model::NOT_SHOWN.clone_into(password);
     }
-    let text = serde_yaml::to_string(&shown.to_json()).map_err(|error| CliError::Format("YAML", error.to_string()))?;
+    for entry in &mut shown.deployments {
+        entry.spec = entry.spec.without_private();
+    }
+    let mut json = shown.to_json();
+    for config in &manifest.configs {
+        for field in ["data", "binary"] {
+            let files = json["configs"][&config.label].get_mut(field).and_then(serde_json::Value::as_object_mut);
+            for (key, content) in files.into_iter().flatten() {
+                *content = ring_types::file_without_private(key, content.as_str().unwrap_or_default(), &config.private).into();
+            }
+        }
+    }
+    let text = serde_yaml::to_string(&json).map_err(|error| CliError::Format("YAML", error.to_string()))?;
     Ok(text.trim_end().to_owned())
 }
 

@@ -22,6 +22,11 @@ pub(super) fn list(folder: &Path, source: &str) -> Result<Listing, String> {
     walk(&root).map_err(|error| format!("cannot upload '{source}': {error}: mount single files, or an absolute path on the node"))
 }
 
+/// Whether other users of this machine cannot read the file.
+pub(super) fn is_private(path: &Path) -> bool {
+    path.metadata().is_ok_and(|file| file.permissions().mode() & 0o004 == 0)
+}
+
 fn walk(root: &Path) -> io::Result<Listing> {
     let (mut files, mut bytes, mut irregular) = (Vec::new(), 0, None);
     let mut open: Vec<PathBuf> = vec![root.to_owned()];

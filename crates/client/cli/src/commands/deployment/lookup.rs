@@ -106,6 +106,9 @@ pub(crate) async fn find_for(
             other => Ok(other?),
         };
     }
+    if namespace.zip(reference.split_once('/')).is_some_and(|(option, (written, _))| option != written) {
+        return Err(CliError::Usage(format!("-n and '{reference}' name different namespaces: omit -n")));
+    }
     let mut query = DeploymentQuery { namespaces: namespace.map(str::to_owned).into_iter().collect(), ..Default::default() };
     if let (None, Some((namespace, name))) = (namespace, reference.split_once('/')) {
         (query.namespaces, query.name) = (vec![namespace.to_owned()], Some(name.to_owned()));

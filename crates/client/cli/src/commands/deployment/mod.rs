@@ -73,6 +73,9 @@ pub(crate) enum DeploymentCommand {
 pub(crate) struct Inspect {
     #[command(flatten)]
     deployment: DeploymentArg,
+    /// Show the private values too; needs the right to change the deployment
+    #[arg(long)]
+    reveal: bool,
     #[command(flatten)]
     output: OutputArgs,
 }
@@ -83,6 +86,7 @@ pub(crate) async fn run(context: &Context, command: DeploymentCommand) -> Result
         DeploymentCommand::List(args) => list::run(&client, args).await,
         DeploymentCommand::Inspect(args) => {
             let found = args.deployment.find(&client).await?;
+            let found = if args.reveal { client.reveal_deployment(found.id).await? } else { found };
             inspect::show(&client, found, args.output.format).await
         }
         DeploymentCommand::Delete(args) => delete::run(&client, args).await,

@@ -35,7 +35,7 @@ pub(crate) async fn run(client: &Client, args: Scale) -> Result<Reply, CliError>
             same if same == replicas => format!("deployment {full_name} has {} already", counted(replicas, "replica")),
             before => format!("deployment {full_name} scaled from {before} to {replicas}"),
         });
-        let mut specification = worker.manifest.unwrap_or_default();
+        let mut specification = client.reveal_deployment(worker.id).await?.manifest.unwrap_or_default();
         if specification.insert("replicas".to_owned(), replicas.into()).is_some_and(|before| before == "all") {
             return Err(needs_manifest(&full_name, "replicas: all runs one instance on each matching node"));
         }

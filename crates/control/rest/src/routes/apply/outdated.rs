@@ -72,6 +72,7 @@ mod tests {
 
     fn apply(manifest: &Manifest, id: u128) -> Command {
         let config = |entry: &ring_api::manifest::ConfigEntry| ApplyConfig {
+            private: entry.private.clone(),
             id: ConfigId(Uuid::from_u128(id)),
             namespace: entry.namespace.clone(),
             name: entry.name.clone(),

@@ -17,7 +17,7 @@ use crate::error::{ApiError, Result};
 use crate::routes::outlook::in_order;
 use crate::routes::volumes::warnings as volume_warnings;
 use crate::view::differences::{changed_fields, changed_files, changed_password, contents, new_fields, stored_contents};
-use crate::view::field_changes::{added, changes};
+use crate::view::field_changes::{Compared, changes};
 use crate::view::release_changes::applied_release;
 use crate::{clock, view};
 
@@ -82,9 +82,9 @@ fn namespace(name: &Name, before: &State) -> PlannedNamespace {
 
 fn config(entry: &ConfigEntry, before: &State) -> PlannedConfig {
     let current = before.config_named(&entry.namespace, &entry.name);
-    let desired = contents(&entry.data, &entry.binary, &entry.labels);
+    let desired = contents(&entry.data, &entry.binary, &entry.labels, &entry.private);
     let (outcome, changes) = match current.map(|known| changes(&stored_contents(known), &desired)) {
-        None => (ApplyOutcome::Created, added(&desired)),
+        None => (ApplyOutcome::Created, changes(&Compared::NONE, &desired)),
         Some(changes) if changes.is_empty() => (ApplyOutcome::Unchanged, changes),
         Some(changes) => (ApplyOutcome::Updated, changes),
     };

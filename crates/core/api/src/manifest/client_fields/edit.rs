@@ -14,14 +14,14 @@ pub(super) fn deployments(tree: &mut Node) -> Vec<(String, FieldPath, &mut Node)
 }
 
 /// Removes a field. Null counts as absent.
-pub(super) fn take(map: &mut Node, key: &str) -> Option<Node> {
+pub(crate) fn take(map: &mut Node, key: &str) -> Option<Node> {
     let Value::Map(entries) = &mut map.value else { return None };
     let index = entries.iter().position(|entry| entry.key == key)?;
     Some(entries.remove(index).value).filter(|node| node.value != Value::Null)
 }
 
 /// Adds a field that the map lacks.
-pub(super) fn add(map: &mut Node, key: &str, value: Value, line: u32) {
+pub(crate) fn add(map: &mut Node, key: &str, value: Value, line: u32) {
     if let Value::Map(entries) = &mut map.value {
         entries.push(Entry { key: key.to_owned(), line, value: Node { value, line } });
     }

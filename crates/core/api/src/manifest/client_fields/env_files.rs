@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use ring_types::{Rule, Violation, without_error_number};
+use ring_types::{Rule, ValuePlace, Violation, without_error_number};
 
 use super::edit::{add, deployments, take};
 use crate::manifest::fields::EnvFile;
+use crate::manifest::origins::mark;
 use crate::manifest::spellings::short_forms;
 use crate::manifest::syntax::{MAX_MISTAKES, Node, Value, documents};
 use crate::manifest::table::{FieldPath, FromNode, Reader};
@@ -72,6 +73,7 @@ fn take_env_files(tree: &mut Node, variables: &Variables, read: ReadText<'_>) ->
         let written: BTreeSet<_> = environment.entries().unwrap_or_default().iter().map(|entry| entry.key.clone()).collect();
         values.retain(|name, _| !written.contains(name));
         reader.violations.extend(problems(&values));
+        mark(deployment, values.keys().map(|name| ValuePlace::Variable(name).to_string()).collect());
         for (name, (value, _)) in values {
             add(&mut environment, &name, Value::Text(value), field.line);
         }

@@ -1,6 +1,6 @@
 //! Removes the fields that only the command line understands, because they refer to its files.
 
-mod edit;
+pub(super) mod edit;
 mod env_files;
 mod take;
 
@@ -9,3 +9,4 @@ pub use take::{ClientFields, Position, WrittenBuild, WrittenUpload, placeholder,
 
 pub use super::fields::{BuildFields, BuildSecretFields, SecretEntry, SecretOrigin};
 pub use super::local_mounts::{LOCAL_FILES_SUFFIX, Listing, convert_relative_mounts};
+pub use super::origins::mark_private_files;

@@ -5,6 +5,7 @@ use super::model::Report;
 use super::project::{Conversion, Finding, Loaded, Note, Options, Project, Source};
 use super::render::Renderer;
 use super::translate::translate;
+use crate::manifest::origins::mark_substitutions;
 use crate::manifest::syntax::{ManifestError, syntax_error};
 
 /// The name of a text without a file.
@@ -19,7 +20,8 @@ pub fn load(project: &Project<'_>, options: &Options) -> Result<Loaded, Manifest
     let merged = loader::load(project, options, &report).map_err(|message| syntax_error(&message))?;
     let (manifest, needs) = translate(project, options, &merged, &report);
     let mut renderer = Renderer::new(options.keep_variables.then_some(&merged.manifest_variables), &report);
-    let manifest = renderer.node(&manifest, "", &merged.root);
+    let mut manifest = renderer.node(&manifest, "", &merged.root);
+    mark_substitutions(&mut manifest, &renderer.substitutions);
     let origins = renderer.origins;
     let (errors, warnings) = report.finish();
     Ok(Loaded {

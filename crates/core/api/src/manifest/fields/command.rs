@@ -15,12 +15,18 @@ pub(super) fn read_command(reader: &mut Reader, node: &Node, at: &FieldPath) -> 
     }
     let text = reader.text(node, at)?;
     // Variables are replaced only in YAML. Nodes from JSON have no line.
-    let list = shell_command(&text, node.line > 0);
+    let shown = if reader.has_private_command { "…".to_owned() } else { ring_types::hide_passwords(&text) };
+    let list = shell_command(&shown, node.line > 0);
     let words = match find_shell_syntax(&text) {
         Some(found) => Err(format!("the command contains {found}, but runs without a shell: write {list}, or quote it")),
-        None => shlex::split(&join_lines(&text)).ok_or_else(|| format!("'{}' has an unclosed quote", truncate(&text))),
+        None => split_command(&text).ok_or_else(|| format!("'{}' has an unclosed quote", truncate(&shown))),
     };
     reader.ok_or_fail(words, node, at)
+}
+
+/// None if a quote is not closed.
+pub(crate) fn split_command(text: &str) -> Option<Vec<String>> {
+    shlex::split(&join_lines(text))
 }
 
 fn argument(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<String> {

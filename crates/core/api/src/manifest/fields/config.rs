@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use ring_types::{Name, Rule};
+use ring_types::{NOT_SHOWN, Name, Rule, placeholder_message};
 
 use super::environment::LABELS;
 use super::name::object_name;
@@ -13,7 +13,7 @@ use crate::manifest::entries::{ConfigEntry, NamespaceEntry};
 use crate::manifest::spellings::short_forms;
 use crate::manifest::syntax::{Entry, Node, Value};
 use crate::manifest::table::Shape::{Boolean, Content, Either};
-use crate::manifest::table::shape::{BASE64, JSON_OBJECT, NAME, PATH, map};
+use crate::manifest::table::shape::{BASE64, JSON_OBJECT, NAME, PATH, TEXT, list, map};
 use crate::manifest::table::{FieldPath, Reader, parse_name, table};
 
 table! {
@@ -51,12 +51,13 @@ pub(crate) struct ConfigFields {
     data: BTreeMap<String, String>,
     binary: Vec<BinaryContent>,
     labels: BTreeMap<String, String>,
+    private: Vec<String>,
     /// The place of fields that only the command line uses.
     ignored: (),
 }
 
 table! {
-    input CONFIG: ConfigFields = ConfigFields { namespace, name, data, binary, labels, ignored },
+    input CONFIG: ConfigFields = ConfigFields { namespace, name, data, binary, labels, private, ignored },
     "Config",
     "Contents that deployments mount as files. A config needs `data`, `files` or `binary`. Each key can be in only one of them.";
     "namespace": NAME, "`default`", "`ring apply` takes the default from `-n` or the context.", namespace;
@@ -70,6 +71,8 @@ table! {
     "interpolate": Boolean, "`data` yes, `files` no",
         "`true` also replaces variables in `files`. `false` replaces none, not even in `data`.", ignored, read ignore;
     "labels": LABELS, "none", "", labels;
+    "private": list(&[TEXT]), "none",
+        "Keys with [private contents](secrets.md#private-values). The command line adds those with variables, and private files.", private;
 }
 
 /// A decoded content and its position.
@@ -99,7 +102,23 @@ fn config(reader: &mut Reader, entry: &Entry) -> Option<ConfigEntry> {
         reader.fail(&at.field("data"), node.line, Rule::Required, "a config needs data, files or binary");
     }
     let binary = separate_text(reader, read.binary, &mut read.data);
-    Some(ConfigEntry { label: label.clone(), namespace: namespace?, name: name?, data: read.data, binary, labels: read.labels })
+    let (data, labels, mut private) = (read.data, read.labels, read.private);
+    private.sort_unstable();
+    private.dedup();
+    let is_unknown = |key: &&String| !data.contains_key(*key) && !binary.contains_key(*key);
+    // Contents that could not be read have their own error.
+    if let Some(key) = private.iter().find(is_unknown).filter(|_| reader.violations.is_empty() && node.get("files").is_none()) {
+        reader.fail(
+            &at.field("private"),
+            node.line,
+            Rule::Invalid,
+            format!("the config has no key '{key}': correct it, or remove it"),
+        );
+    }
+    for (key, _) in data.iter().filter(|(_, content)| content.contains(NOT_SHOWN)) {
+        reader.fail(&at.field("data").key(key), node.line, Rule::Invalid, placeholder_message("config"));
+    }
+    Some(ConfigEntry { label: label.clone(), namespace: namespace?, name: name?, data, binary, labels, private })
 }
 
 fn reject_files(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<()> {

@@ -3,11 +3,11 @@
 use ring_types::{ContainerOptions, Kind, Name, OnNodeLoss, Rule, RuntimeKind, Specification, check};
 
 use super::deployment_table::{DEPLOYMENT, DeploymentFields};
-use super::ignored;
 use super::lifecycle::RestartFields;
 use super::name::object_name;
 use super::network::NetworkFields;
 use super::placement::{PlacementFields, Replicas};
+use super::{ignored, private};
 use crate::manifest::defaults;
 use crate::manifest::entries::DeploymentEntry;
 use crate::manifest::spellings::short_forms;
@@ -44,6 +44,7 @@ pub(crate) fn read_deployment(
     let placeholder = Name::new("unnamed").ok()?;
     let spec = Specification::new(placeholder.clone(), placeholder, Kind::Worker, RuntimeKind::Docker, "");
     let mut read = DeploymentFields::new(spec);
+    reader.has_private_command = private::has_private_command(&node);
     let fields = DEPLOYMENT.read(reader, &node, &at, &mut read)?;
     let name = object_name(reader, &fields, read.name, label, key_line);
     let namespace = if fields.get("namespace").is_some() { read.namespace } else { Some(defaults::namespace()) };
@@ -86,6 +87,7 @@ pub(crate) fn read_deployment(
         spec.name.clone_from(name);
     }
     apply_rules(reader, &spec, &at, &node);
+    private::check(reader, &mut spec, &node, &at);
     let mut warnings = Warnings::of(WarningKind::IgnoredField, reader.take_warnings());
     warnings.extend(ignored::warnings(&spec, written));
     spec.name = name?;

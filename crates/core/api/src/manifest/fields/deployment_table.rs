@@ -57,7 +57,7 @@ table! {
         spec: Specification {
             image, runtime, kind, command, environment, ports, routes, volumes, labels, resources, health_checks,
             autoscale, timeout, retries, depends_on, stop_grace, stop_on_disconnect, schedule, concurrency,
-            update, logs, keep_anonymous: _,
+            update, logs, private, keep_anonymous: _,
             process: ProcessOptions {
                 entrypoint, working_dir, stop_signal, init, hostname, user, group_add, tty, stdin_open, host_pid, pids_limit,
                 security_opt,
@@ -106,6 +106,9 @@ table! {
         host_pid, read pid::read, write pid::write;
     "environment": ENVIRONMENT, "none", "Names cannot contain `=` or NUL. Numbers and booleans keep their spelling.", environment;
     "env_file": ENV_FILES, "none", "Only for the command line. Further variables; `environment` has priority.", client_only;
+    "private": list(&[TEXT.such_as(&["command"])]), "none",
+        "Fields with [private values](secrets.md#private-values), such as `environment.DSN` or `command[2]`. The command line adds \
+         those from variables and env files.", private;
     "ports": list(&[PORT.shape(), TEXT.such_as(&["8080:80"])]), "none", "", ports;
     "routes": list(&[ROUTE.shape()]).at_most(MAX_ROUTES), "none", "Only for workers.", routes;
     "volumes": list(&[MOUNT.shape(), TEXT.such_as(&["/srv/app:/app:ro"])]), "none", "", volumes;

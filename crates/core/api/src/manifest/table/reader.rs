@@ -80,6 +80,8 @@ impl<'a> Fields<'a> {
 /// Reads values and collects violations.
 #[derive(Debug, Default)]
 pub(crate) struct Reader {
+    /// Errors must not quote the commands of the current deployment.
+    pub(crate) has_private_command: bool,
     /// The first [`MAX_MISTAKES`] violations.
     pub(crate) violations: Vec<Violation>,
     /// Number of further violations.

@@ -10,6 +10,7 @@ use super::commands::{Command, OwnVariables, is_command};
 use super::expand::{Expander, UnresolvedReason};
 use super::values::{Variables, incomplete_value};
 use crate::MAX_BODY;
+use crate::manifest::origins::{Substitution, mark_substitutions};
 use crate::manifest::syntax::{Entry, MAX_MISTAKES, Node, Value, documents, truncate};
 
 /// Errors and warnings of the replacement.
@@ -55,13 +56,22 @@ pub(crate) struct Interpolator<'a> {
     remaining_bytes: usize,
     /// Number of unreported errors and warnings.
     unreported: usize,
+    substitutions: Vec<Substitution>,
     result: Interpolated,
 }
 
 impl<'a> Interpolator<'a> {
     pub(crate) fn new(tree: &Node, variables: &'a Variables, needed: Needed) -> Self {
         let is_single = documents::is_deployment(tree);
-        Self { variables, needed, is_single, remaining_bytes: MAX_BODY, unreported: 0, result: Interpolated::default() }
+        Self {
+            variables,
+            needed,
+            is_single,
+            remaining_bytes: MAX_BODY,
+            unreported: 0,
+            substitutions: Vec::new(),
+            result: Interpolated::default(),
+        }
     }
 
     /// Replaces the variables outside of commands.
@@ -77,6 +87,7 @@ impl<'a> Interpolator<'a> {
                 self.commands(&OwnVariables::of(value), value, &mut vec!["deployments".to_owned(), key.clone()]);
             }
         }
+        mark_substitutions(tree, &self.substitutions);
         self.finish()
     }
 
@@ -121,7 +132,15 @@ impl<'a> Interpolator<'a> {
             }
             let mut work = self.expander();
             work.bindings = bindings;
-            *text = self.text(work, text, part.line, &path, self.needed);
+            let value = self.text(work, text, part.line, &path, self.needed);
+            self.substitute(text, value, &path);
+        }
+    }
+
+    fn substitute(&mut self, text: &mut String, value: String, path: &[String]) {
+        let written = std::mem::replace(text, value);
+        if *text != written && *text != written.replace("$$", "$") {
+            self.substitutions.push(Substitution { path: path.to_vec(), written, value: text.clone() });
         }
     }
 
@@ -136,7 +155,8 @@ impl<'a> Interpolator<'a> {
         match &mut node.value {
             Value::Text(text) => {
                 let needed = if is_identity(path) { Needed::Everything } else { self.needed };
-                *text = self.text(self.expander(), text, node.line, path, needed);
+                let value = self.text(self.expander(), text, node.line, path, needed);
+                self.substitute(text, value, path);
             }
             Value::List(items) => {
                 for (i, item) in items.iter_mut().enumerate() {

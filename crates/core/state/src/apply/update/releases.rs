@@ -125,7 +125,9 @@ impl Tx<'_> {
 
     /// Whether a manifest that has changed no object adds nothing to the newest release.
     fn repeats(&self, new: &Release, newest: &Release) -> bool {
-        let is_known = |member: &ReleaseMember| newest.member(&member.spec.name).is_some_and(|known| known.spec == member.spec);
+        let is_known = |member: &ReleaseMember| {
+            newest.member(&member.spec.name).is_some_and(|known| known.spec.is_same_apart_from_origins(&member.spec))
+        };
         let is_pruning = newest.is_progressing() && newest.prune;
         let prunes_same = new.prune == is_pruning || self.state.left_members(new).next().is_none();
         matches!(newest.status, ReleaseStatus::Progressing | ReleaseStatus::Succeeded)

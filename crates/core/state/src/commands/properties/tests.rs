@@ -43,8 +43,15 @@ fn bootstrap() -> Command {
 
 fn apply() -> Command {
     let (id, binary) = (ConfigId(ID), BTreeMap::new());
-    let config =
-        ApplyConfig { id, namespace: name("ns"), name: name("settings"), data: BTreeMap::new(), binary, labels: BTreeMap::new() };
+    let config = ApplyConfig {
+        id,
+        namespace: name("ns"),
+        name: name("settings"),
+        data: BTreeMap::new(),
+        binary,
+        labels: BTreeMap::new(),
+        private: Vec::new(),
+    };
     let spec = Specification::new(name("ns"), name("web"), Kind::Worker, RuntimeKind::Docker, "web:1");
     let deployments = vec![ApplyDeployment::new(DeploymentId(ID), Arc::new(spec))];
     Command::Apply {
@@ -68,7 +75,7 @@ fn put_config(binary: BTreeMap<String, Vec<u8>>) -> Command {
 }
 
 fn draft(binary: BTreeMap<String, Vec<u8>>) -> PlainObject {
-    Config::draft(ConfigId(ID), name("ns"), name("settings"), BTreeMap::new(), binary, BTreeMap::new())
+    Config::draft(ConfigId(ID), name("ns"), name("settings"), BTreeMap::new(), binary, BTreeMap::new(), Vec::new())
 }
 
 fn create_volume() -> Command {

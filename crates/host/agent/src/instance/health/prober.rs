@@ -194,7 +194,8 @@ impl ProbeLoop {
             return;
         }
         let (check, healthy) = (place as u32, found.result.healthy);
-        self.history.add(ProbeResult { at, check, healthy, duration: took, message: found.text(), timed_out: found.timed_out });
+        let message = self.subject.spec.hide_in_output(&found.text());
+        self.history.add(ProbeResult { at, check, healthy, duration: took, message, timed_out: found.timed_out });
     }
 
     /// Sends a change to the mailbox. Within the quiet time it sends nothing and returns the end of that time.

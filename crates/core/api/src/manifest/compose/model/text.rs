@@ -82,6 +82,11 @@ impl Text {
         text
     }
 
+    /// A final value that does not come from the Compose file.
+    pub(crate) fn from_outside(value: &str) -> Self {
+        Self::variable("VALUE", value)
+    }
+
     /// Fills an empty text. If a variable has no value, `default` becomes its default.
     pub(crate) fn or_default(&self, default: &str) -> Self {
         match self.unset().next() {

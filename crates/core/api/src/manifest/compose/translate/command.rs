@@ -23,10 +23,12 @@ fn words(cx: &Context<'_>, item: &Item) -> Item {
         let reason = format!("the command ends before '{operator}', as in Compose: write sh -c '...' to run a shell");
         cx.report.warn(Rank::Behaviour, item, reason);
     }
-    if !cx.keep_variables {
-        return item.with(Item::from_iter(words));
-    }
     let kept = text.split_around_variables(|masked| split(masked).unwrap_or_default().0);
+    if !cx.keep_variables {
+        let is_literal = |word: &str| kept.iter().any(|one| !one.has_variable() && one.as_str() == word);
+        let with_origin = |word: &String| if is_literal(word) { word.as_str().into() } else { Text::from_outside(word) };
+        return item.with(words.iter().map(with_origin).collect::<Item>());
+    }
     if kept.iter().map(Text::as_str).ne(&words) {
         // A variable is empty or has several words. A manifest also splits a text after it has replaced the variables.
         let line = text.slice(0..text.as_str().trim_end_matches('\n').len());

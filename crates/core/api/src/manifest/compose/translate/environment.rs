@@ -40,7 +40,7 @@ pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item)
         refer_to_files(cx, service, &own, &from_files, out);
         out.set("environment", own);
     } else {
-        out.set("environment", below(&own, from_files));
+        out.set("environment", below(&own, from_files, Text::from_outside));
     }
     out.set("labels", labels(cx, service, variables));
     unset
@@ -97,8 +97,9 @@ fn read_file(cx: &Context<'_>, file: &Item, reader: &mut EnvReader<'_>) -> Resul
 }
 
 /// Adds the values that `pairs` does not set.
-fn below(pairs: &Item, values: Values) -> Item {
-    let added = values.into_iter().filter(|(name, _)| pairs.find(name).is_none()).map(|(name, value)| (name, value.into()));
+fn below(pairs: &Item, values: Values, text: fn(&str) -> Text) -> Item {
+    let added =
+        values.into_iter().filter(|(name, _)| pairs.find(name).is_none()).map(|(name, value)| (name, text(&value).into()));
     let own = pairs.entries().map(|(name, value)| (name.to_owned(), value.with(value.text().cloned().unwrap_or_default())));
     pairs.with(Data::Map(added.chain(own).collect()))
 }
@@ -142,5 +143,5 @@ fn labels(cx: &Context<'_>, service: &Service<'_>, variables: &Variables) -> Ite
     for name in &reader.incomplete {
         cx.report.warn_about(Rank::Value, &service["label_file"], name, "a variable in {} is empty: move the label to labels");
     }
-    below(&service["labels"], reader.assignments.into_iter().collect())
+    below(&service["labels"], reader.assignments.into_iter().collect(), |value| value.into())
 }

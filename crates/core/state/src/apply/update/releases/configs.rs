@@ -11,9 +11,9 @@ use crate::{ApplyConfig, ApplyDeployment, Config, ConfigVersion, Deployment, Pin
 impl Config {
     /// The config of a manifest, before the state machine sets its times and its version.
     pub(super) fn requested(request: &ApplyConfig) -> Arc<Self> {
-        let ApplyConfig { id, namespace, name, data, binary, labels } = request.clone();
+        let ApplyConfig { id, namespace, name, data, binary, labels, private } = request.clone();
         let (created_at, updated_at, version) = (Timestamp(0), Timestamp(0), Revision(0));
-        Arc::new(Self { id, namespace, name, data, binary, labels, created_at, updated_at, version })
+        Arc::new(Self { id, namespace, name, data, binary, labels, private, created_at, updated_at, version })
     }
 }
 
@@ -23,7 +23,12 @@ impl Tx<'_> {
         let name = config.name.to_string();
         let versions: Vec<_> = self.state.config_versions_named(&config.namespace, &config.name).collect();
         if let Some(equal) = versions.iter().find(|version| version.config.has_same_contents(&config)) {
-            return (name, equal.number);
+            let number = equal.number;
+            if equal.config.private != config.private {
+                let config = Arc::new(Config { private: config.private.clone(), ..Config::clone(&equal.config) });
+                self.put(Row::ConfigVersion(Arc::new(ConfigVersion { number, config })));
+            }
+            return (name, number);
         }
         let number = versions.last().map_or(1, |last| last.number + 1);
         self.put(Row::ConfigVersion(Arc::new(ConfigVersion { number, config })));

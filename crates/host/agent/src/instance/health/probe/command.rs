@@ -17,7 +17,10 @@ pub(super) async fn run(subject: &ProbeTarget, command: Vec<String>, timeout: Sp
     let request = ExecRequest { command, stdin: false, terminal: None, is_probe: true };
     let session = match timeout_at(deadline, subject.runtime.exec(subject.instance, request)).await {
         Ok(Ok(session)) => session,
-        Ok(Err(error)) => return ProbeOutcome::runtime_error(error),
+        Ok(Err(mut error)) => {
+            error.message = subject.spec.hide_in_output(&error.message);
+            return ProbeOutcome::runtime_error(error);
+        }
         Err(_) => return ProbeOutcome::runtime_timeout(subject, timeout),
     };
     let mut output = Vec::new();

@@ -49,7 +49,7 @@ struct Target {
 
 impl Target {
     fn parse(url: &str) -> Result<Self, String> {
-        let unusable = || format!("'{url}' is not a valid HTTP or HTTPS URL");
+        let unusable = || "the check has no valid HTTP or HTTPS URL".to_owned();
         let uri: Uri = url.parse().map_err(|_| unusable())?;
         let tls = match uri.scheme_str() {
             Some("http") => false,

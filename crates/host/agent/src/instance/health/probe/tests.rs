@@ -107,7 +107,7 @@ async fn an_invalid_response_fails_with_a_reason() {
     assert_eq!(says(&subject, Probe::Tcp { port }).await, (true, "connected".to_owned()));
     let silent = CheckSpec { timeout: Span(50), ..check(Probe::Http { url: format!("http://{address}/") }) };
     assert_eq!(probe(&subject, &silent).await.text(), "no answer within 50ms");
-    assert_eq!(says(&subject, Probe::Http { url: "http://".into() }).await.1, "'http://' is not a valid HTTP or HTTPS URL");
+    assert_eq!(says(&subject, Probe::Http { url: "http://".into() }).await.1, "the check has no valid HTTP or HTTPS URL");
 }
 
 #[tokio::test]
