@@ -98,7 +98,7 @@ impl Project {
 
 /// The commands below `path` that have output formats.
 fn commands(cli: &RingCli, path: &str) -> Vec<String> {
-    let help = cli.line(&format!("{path} --help")).unwrap().stdout;
+    let help = cli.run(path.split_whitespace().chain(["--help"])).unwrap().stdout;
     let Some((_, listed)) = help.split_once("Commands:\n").or_else(|| path.is_empty().then_some(("", &help))) else {
         return Vec::from_iter(help.contains("--output <FORMAT>").then(|| path.to_owned()));
     };
@@ -113,7 +113,7 @@ fn save_output(viewer: &RingCli, dir: &Path) {
     let mut succeeded = 0;
     for command in commands(viewer, "") {
         for object in ["", "test/web", "test/settings", "test/shop"] {
-            let line = |format: &str| viewer.line(&format!("{command} {object} -o {format}")).unwrap();
+            let line = |format: &str| viewer.run(format!("{command} {object} -o {format}").split_whitespace()).unwrap();
             let json = line("json");
             let works = json.code == Some(0);
             let others = ["yaml", "table"].into_iter().filter(|_| works).map(line);

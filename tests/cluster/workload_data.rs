@@ -70,7 +70,7 @@ fn a_manifest_creates_and_updates_its_configs() {
              site: site.conf\n{more}deployments: {{}}\n"
         )
     };
-    let inspect = || ring.json(["config", "inspect", "test/settings", "-o", "json"]).unwrap()["data"].clone();
+    let inspect = || ring.json(["config", "inspect", "test/settings", "--reveal", "-o", "json"]).unwrap()["data"].clone();
     std::fs::write(sub.join("m.yaml"), text("")).unwrap();
     ring.ok(["apply", "-f", "sub/m.yaml"]).unwrap();
     assert_eq!(inspect(), json!({ "app": "level=debug", "site": "proxy $host $LEVEL\n" }));
