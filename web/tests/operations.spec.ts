@@ -99,8 +99,8 @@ test("the specification is complete, also as YAML", async ({ page }) => {
   for (const text of [
     "http://wiki.example.com",
     "MODE=$fast",
-    "DB_PASSWORD=(hidden)",
-    "DB=pg://ann:(hidden)@db",
+    "DB_PASSWORD=(not shown)",
+    "DB=pg://ann:(not shown)@db",
     "from the secret shop-tls",
     "volume pages",
     "storefront must be running",

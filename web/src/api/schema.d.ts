@@ -888,6 +888,7 @@ export interface components {
             })[];
             name?: string | number;
             namespace?: string | number;
+            private?: (string | number | boolean)[];
         };
         ManifestDependency: {
             condition?: "completed" | "running" | "started" | "deployed";
@@ -936,6 +937,7 @@ export interface components {
             pids_limit?: number;
             placement?: components["schemas"]["ManifestPlacement"];
             ports?: (components["schemas"]["ManifestPort"] | (string | number | boolean))[];
+            private?: (string | number | boolean)[];
             read_only?: boolean;
             replicas?: number | "all";
             resources?: components["schemas"]["ManifestResources"];
