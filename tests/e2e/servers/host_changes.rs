@@ -111,7 +111,7 @@ fn an_application_survives_reboots_a_removal_and_the_loss_of_all_servers() {
     succeeds(&operator, "backup target create disk --path /srv/backups");
     succeeds(&operator, "backup create test/rows --target disk --mode pause");
     assert!(succeeds(&operator, "host remove s2 --dry-run").contains("/srv/backups on s2 has backups of the target 'disk'"));
-    succeeds(&operator, "backup target delete disk");
+    succeeds(&operator, "backup target delete disk --accept backup-removed:disk");
     without_failed_request(all, || {
         operator.start_until("host remove s2 --yes", "s2: leaving the control nodes").unwrap().kill9().unwrap();
         succeeds(&operator, "host remove s2 --yes");
