@@ -82,6 +82,22 @@ fn the_ports_of_a_service_without_a_way_out_are_reported() {
     }
 }
 
+#[test]
+fn an_alias_takes_no_request_from_a_service_of_another_network() {
+    for (networks_of_api, is_refused) in [
+        ("{front: {aliases: [store]}, back: {}}", true),
+        ("{front: {aliases: [store]}}", false),
+        ("{back: {aliases: [store]}}", false),
+    ] {
+        let project = format!(
+            "services:\n  api: {{image: x, networks: {networks_of_api}}}\n  db: {{image: x, networks: {{back: {{aliases: [store]}}}}}}\n  \
+             worker: {{image: x, networks: [back]}}\nnetworks: {{front: {{}}, back: {{}}}}"
+        );
+        let errors = file(&project).loaded.errors;
+        assert_eq!(errors.iter().any(|error| error.reason.contains("'store' names db")), is_refused, "{errors:?}");
+    }
+}
+
 proptest! {
     #[test]
     fn each_finding_about_a_strange_value_has_a_place(

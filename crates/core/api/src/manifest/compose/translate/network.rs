@@ -29,6 +29,7 @@ pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item)
         out.set("network.round_robin", service["deploy"]["endpoint_mode"].with(Item::plain(true)));
     }
     out.set("network.aliases", aliases(cx, service));
+    check_shared_aliases(cx, service);
     for name in networks(service) {
         check_network(cx, &service["networks"].find(name).unwrap_or(service.item).with(name));
     }
@@ -61,6 +62,26 @@ fn aliases(cx: &Context<'_>, service: &Service<'_>) -> Item {
         cx.report.warn_about(Rank::Behaviour, &alias, alias.as_str(), reason);
     }
     Item::from_iter(all)
+}
+
+/// An alias answers in all networks of its service. So a client could reach this service where Compose gives it another one.
+fn check_shared_aliases(cx: &Context<'_>, service: &Service<'_>) {
+    let answers = |server: &Service<'_>, alias: &str, client: &Service<'_>| {
+        let mut aliases = networks(client).into_iter().flat_map(|name| server["networks"][name]["aliases"].children());
+        aliases.any(|one| one.as_str().eq_ignore_ascii_case(alias))
+    };
+    for alias in service["networks"].children().flat_map(|network| network["aliases"].children()) {
+        let name = alias.as_str();
+        let neighbours = cx.services.iter().filter(|client| !networks(client).is_disjoint(&networks(service)));
+        let mut misled = neighbours.filter(|client| !answers(service, name, client));
+        if let Some(meant) = misled.find_map(|client| cx.services.iter().find(|other| answers(other, name, client))) {
+            let reason = format!(
+                "'{name}' names {} in another network, but an alias holds in all networks of its service: rename one",
+                meant.name
+            );
+            cx.report.reject(alias, reason);
+        }
+    }
 }
 
 /// The networks of the project that a service joins.
