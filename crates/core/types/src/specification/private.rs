@@ -103,12 +103,12 @@ impl Specification {
         [escape(&once), once, program.clone()].iter().fold(message.to_owned(), |text, form| replace_word(&text, form, shown))
     }
 
-    /// The output of a health check without the private variables, and without the words of a private check.
+    /// The output of a health check or a dump, without the private variables and the words of private commands of these kinds.
     pub fn hide_in_output(&self, output: &str) -> String {
         let mut values = Vec::new();
         self.clone().edit_texts(|place, text| match place {
             ValuePlace::Variable(name) if is_password_name(name) || place.is_in(&self.private) => values.push(text.clone()),
-            ValuePlace::HealthChecks if place.is_in(&self.private) => {
+            ValuePlace::HealthChecks | ValuePlace::Backup if place.is_in(&self.private) => {
                 let words = text.split(|c: char| c.is_whitespace() || matches!(c, '"' | '\'' | '=' | ';'));
                 values.extend(words.map(str::to_owned));
             }

@@ -4,13 +4,14 @@ mod archives;
 mod completeness;
 mod strict_shell;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use ring_restic::{Draft, Repository};
 use ring_runtime::{ExecEvent, ExecInput as _, ExecRequest, ExecSession, Runtime, RuntimeErrorKind, StoredVolume};
 use ring_support::threads;
-use ring_types::{BackupPolicy, Span};
+use ring_types::{BackupPolicy, Span, Specification};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
@@ -37,15 +38,21 @@ pub(super) struct Doubt {
     pub(super) has_unknown_end: bool,
 }
 
+/// A running command. The specification names the values that errors must not quote.
+pub(super) struct Dump {
+    session: ExecSession,
+    spec: Arc<Specification>,
+}
+
 pub(super) async fn start(
     job: &Job,
     volume: &StoredVolume,
     runtime: &dyn Runtime,
     deployment: &str,
     command: Vec<String>,
-) -> Result<ExecSession> {
+) -> Result<Dump> {
     let request = ExecRequest { command: strict_shell::wrap(command), ..ExecRequest::default() };
-    for instance in job.instances.users_of(volume, runtime.kind(), deployment) {
+    for (instance, spec) in job.instances.users_of(volume, runtime.kind(), deployment) {
         let start = async {
             // The backup of another volume can hold the instance, and engines then reject a command.
             while job.instances.freeze_state(instance).is_frozen() {
@@ -54,18 +61,21 @@ pub(super) async fn start(
             runtime.exec(instance, request.clone()).await
         };
         match timeout(START_TIMEOUT, start).await.map_err(|_| "the dump command did not start in time: check the instance")? {
-            Ok(session) => return Ok(session),
+            Ok(session) => return Ok(Dump { session, spec }),
             Err(error) if error.kind == RuntimeErrorKind::NotFound => {}
-            Err(error) => return Err(format!("cannot start the dump command: {error}: check the instance").into()),
+            Err(error) => {
+                let cause = spec.hide_in_output(&error.to_string());
+                return Err(format!("cannot start the dump command: {cause}: check the instance").into());
+            }
         }
     }
     Err(format!("no running instance of '{deployment}' mounts the volume: start it, or choose another mode").into())
 }
 
-pub(super) fn store(job: &Job, session: ExecSession, limit: Span, repository: &mut Repository) -> Result<(Draft, Option<Doubt>)> {
+pub(super) fn store(job: &Job, dump: Dump, limit: Span, repository: &mut Repository) -> Result<(Draft, Option<Doubt>)> {
     let ((mut feed, input), (ended, mut end)) = (pipe::open(), oneshot::channel());
     let _command = AbortOnDropHandle::new(job.tokio.spawn(async move {
-        let result = forward(session, limit, &mut feed).await;
+        let result = forward(dump, limit, &mut feed).await;
         let is_success = result.is_ok();
         // The feed ends after this message, so the result is known when the upload ends.
         let _ = ended.send(result);
@@ -81,7 +91,7 @@ pub(super) fn store(job: &Job, session: ExecSession, limit: Span, repository: &m
 }
 
 /// If the upload ends first, it has an error of its own.
-async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Result<Option<Doubt>, String> {
+async fn forward(Dump { mut session, spec }: Dump, limit: Span, feed: &mut Feed) -> Result<Option<Doubt>, String> {
     let (mut has_output, mut errors, (mut inspector, copy)) = (false, Vec::new(), pipe::open());
     let mut client_error = None;
     let inspection = threads::start("dump", move || inspect(copy))
@@ -103,12 +113,12 @@ async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Resu
             }
             ExecEvent::Stderr(bytes) => {
                 errors.extend_from_slice(&bytes);
-                client_error = client_error.or_else(|| error_of_client(&errors));
+                client_error = client_error.or_else(|| error_of_client(&errors, &spec));
                 errors.drain(..errors.len().saturating_sub(KEPT_BYTES));
             }
             ExecEvent::Exited(0) if has_output => {
                 let (complaint, is_confirmed) =
-                    (main_message(&errors), errors.trim_ascii_end().ends_with(CONFIRMATION.as_bytes()));
+                    (main_message(&errors, &spec), errors.trim_ascii_end().ends_with(CONFIRMATION.as_bytes()));
                 let _ = inspector.close().await;
                 return match inspection.await.unwrap_or(Ok(Completeness::Unknown)) {
                     Ok(_) if client_error.is_some() => Err(format!(
@@ -136,7 +146,7 @@ async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Resu
                 let empty = if code == 0 { " and no output" } else { "" };
                 return Err(format!(
                     "the dump command exited with code {code}{empty}{}: check backup.command",
-                    main_message(&errors)
+                    main_message(&errors, &spec)
                 ));
             }
         }
@@ -149,7 +159,7 @@ pub(super) fn how_to_confirm() -> String {
     format!("write it as [sh, -c, '(COMMAND); echo {CONFIRMATION} >&2']")
 }
 
-fn error_of_client(errors: &[u8]) -> Option<String> {
+fn error_of_client(errors: &[u8], spec: &Specification) -> Option<String> {
     let is_client = |line: &&str| line.split_once(": ").is_some_and(|(program, _)| CLIENTS.contains(&program));
     let text = String::from_utf8_lossy(errors);
     // The rest of a line can show that it is harmless.
@@ -159,7 +169,7 @@ fn error_of_client(errors: &[u8]) -> Option<String> {
         .lines()
         .filter(is_client)
         .find(|line| reports_error(line) || line.ends_with("previous errors"))?;
-    Some(main_message(line.as_bytes()))
+    Some(main_message(line.as_bytes(), spec))
 }
 
 /// Warnings and progress messages of database clients lack these words.
@@ -170,20 +180,42 @@ fn reports_error(line: &str) -> bool {
 }
 
 /// The first error, or else the last line.
-fn main_message(errors: &[u8]) -> String {
+fn main_message(errors: &[u8], spec: &Specification) -> String {
     let text = String::from_utf8_lossy(errors);
     let Some(line) = text.lines().find(|line| reports_error(line)).or(text.trim().lines().next_back()) else {
         return String::new();
     };
-    format!(" ({})", line.trim().replace(char::is_control, " ").chars().take(SHOWN_CHARS).collect::<String>())
+    format!(
+        " ({})",
+        spec.hide_in_output(line.trim()).replace(char::is_control, " ").chars().take(SHOWN_CHARS).collect::<String>()
+    )
 }
 
 #[cfg(test)]
 mod tests {
+    use ring_api::manifest::Manifest;
+
     use super::*;
+
+    fn spec(fields: &str) -> Specification {
+        let text = format!(r#"{{"name": "db", "image": "db", {fields}}}"#);
+        Manifest::from_json(text.as_bytes()).unwrap().deployments.remove(0).spec
+    }
+
+    #[test]
+    fn an_error_has_no_private_value() {
+        let spec = spec(
+            r#""private": ["backup", "environment"], "environment": {"A": "first-value"},
+            "volumes": [{"type": "volume", "source": "d", "destination": "/d",
+                "backup": {"target": "t", "mode": "dump", "command": ["cat second-value"]}}]"#,
+        );
+        let shown = main_message(br#"exec: "cat second-value": no first-value"#, &spec);
+        assert_eq!(shown, r#" (exec: "cat (not shown)": no (not shown))"#);
+    }
 
     #[test]
     fn an_error_shows_one_short_line() {
+        let main_message = |errors: &[u8]| main_message(errors, &spec(r#""replicas": 1"#));
         assert_eq!(main_message(b" \n"), "");
         assert_eq!(main_message(b"reading\nerror: too many arguments\nhint: try --help\n"), " (error: too many arguments)");
         assert_eq!(main_message(b"first\nno\x1bdatabase\r\n\n"), " (no database)");

@@ -39,13 +39,21 @@ impl Instances {
     }
 
     /// The instances of a deployment that mount a volume, may run, and have the goal to run.
-    pub(crate) fn users_of(&self, volume: &StoredVolume, runtime: RuntimeKind, deployment: &str) -> Vec<InstanceId> {
+    pub(crate) fn users_of(
+        &self,
+        volume: &StoredVolume,
+        runtime: RuntimeKind,
+        deployment: &str,
+    ) -> Vec<(InstanceId, Arc<Specification>)> {
         let uses = |one: &Assignment| {
             one.goal == Goal::Run && one.spec.name.as_str() == deployment && mounts(one, volume).next().is_some()
         };
         let state = self.state();
-        let users = state.may_run(runtime).filter(|(_, entry)| matches!(&entry.desired, Desired::Assigned(one) if uses(one)));
-        users.map(|(id, _)| *id).collect()
+        let users = state.may_run(runtime).filter_map(|(id, entry)| match &entry.desired {
+            Desired::Assigned(one) if uses(one) => Some((*id, Arc::clone(&one.spec))),
+            _ => None,
+        });
+        users.collect()
     }
 
     /// The specifications of all instances that may need their mounts. None while one of them is unknown.
