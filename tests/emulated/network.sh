@@ -107,7 +107,6 @@ create_cluster() {
     local host token
     head -c 18 /dev/urandom | base64 >/tmp/password
     start_node 1 init --plain-http --admin-password-file /tmp/password
-    wait_until grep -q ring_join_ /hosts/1/ring.log
     wait_until ring login --host http://192.0.2.1:3030 --password "$(cat /tmp/password)"
     token=$(ring cluster token create --role agent --uses 2 2>/dev/null)
     for host in 2 3; do start_node "$host" join 192.0.2.1 --token "$token"; done
