@@ -1,4 +1,4 @@
-import { mkdirSync, readFileSync, renameSync } from "node:fs";
+import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { expect, type Locator, type Page } from "@playwright/test";
 import type { Api } from "../src/api/types";
 import { button, confirm, connected, go, open, review, sharedCluster, shows, test } from "./support/browser";
@@ -112,8 +112,13 @@ test("the specification is complete, also as YAML", async ({ page }) => {
   await button(page, "Show YAML").click();
   await review(page, "yaml");
   const [file] = await Promise.all([page.waitForEvent("download"), button(page, "Download").click()]);
-  expect(cluster.command(["apply", await file.path()])).toContain("unchanged");
-  expect(readFileSync(await file.path(), "utf8")).toMatch(/^deployments:\n {2}wiki:\n.*MODE: "\$\$fast"/s);
+  const path = await file.path();
+  const yaml = readFileSync(path, "utf8");
+  // The file lacks the private values, and must not replace them with its placeholders.
+  expect(() => cluster.command(["apply", path])).toThrow("--reveal");
+  writeFileSync(path, yaml.replace("ann:(not shown)", "ann:b").replace("(not shown)", "a"));
+  expect(cluster.command(["apply", path])).toContain("unchanged");
+  expect(yaml).toMatch(/^deployments:\n {2}wiki:\n.*MODE: "\$\$fast"/s);
 });
 
 test("real use appears beside the reservations", async ({ page }) => {
