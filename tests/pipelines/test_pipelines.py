@@ -63,6 +63,8 @@ class Pipelines(unittest.TestCase):
         cls.addClassCleanup(cls.node.ring, "dev stop")
         cls.node.ring("dev")
         cls.node.ring("namespace create shop")
+        # The jobs of these tests are processes, which only an administrator may start by default.
+        cls.node.ring("namespace security shop privileged")
         cls.stored_token = {
             "RING_HOST": json.loads(cls.node.ring("dev status -o json"))["api"],
             "RING_TOKEN": cls.node.ring("token create ci -s deployments:write -s secrets:write -n shop").strip(),
