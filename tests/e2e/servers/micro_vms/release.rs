@@ -79,7 +79,10 @@ volumes:
     let copy = "ring volume export app/old - | ring volume import app/NEW - --runtime cloud-hypervisor";
     site.expect(file(RUNTIME, "old"), 1, copy);
     site.ok(&format!("ring stop app/echo && {}", copy.replace("NEW", "new")));
-    site.ok(file(RUNTIME, "new"));
+    // ring cannot know that the new volume is a copy of the old one.
+    let accept = "--accept data-hidden:app/echo";
+    site.expect(file(RUNTIME, "new"), 5, accept);
+    site.ok(&format!("{} {accept}", file(RUNTIME, "new")));
 
     let host = site.host(0);
     let ask = |mut stream: &TcpStream| {
