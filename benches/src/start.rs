@@ -38,11 +38,19 @@ enum StartMethod {
     DockerApi,
     DockerApiNamed,
     RingApi,
+    RingApiSeparated,
 }
 
 impl StartMethod {
-    const ALL: [Self; 6] =
-        [Self::DockerRun, Self::DockerRunNamed, Self::RingApply, Self::DockerApi, Self::DockerApiNamed, Self::RingApi];
+    const ALL: [Self; 7] = [
+        Self::DockerRun,
+        Self::DockerRunNamed,
+        Self::RingApply,
+        Self::DockerApi,
+        Self::DockerApiNamed,
+        Self::RingApi,
+        Self::RingApiSeparated,
+    ];
 
     fn title(self) -> &'static str {
         match self {
@@ -52,6 +60,7 @@ impl StartMethod {
             Self::DockerApi => "Docker API: create, start",
             Self::DockerApiNamed => "the same, with a network",
             Self::RingApi => "ring API: POST /deployments",
+            Self::RingApiSeparated => "the same, in an internal network",
         }
     }
 
@@ -59,7 +68,7 @@ impl StartMethod {
     fn baselines(self) -> Option<[Self; 2]> {
         match self {
             Self::RingApply => Some([Self::DockerRun, Self::DockerRunNamed]),
-            Self::RingApi => Some([Self::DockerApi, Self::DockerApiNamed]),
+            Self::RingApi | Self::RingApiSeparated => Some([Self::DockerApi, Self::DockerApiNamed]),
             _ => None,
         }
     }
@@ -135,10 +144,11 @@ impl<'a> TestBed<'a> {
             StartMethod::DockerApi => (self.docker_api(&name, DEFAULT_NETWORK).await?, None),
             StartMethod::DockerApiNamed => (self.docker_api(&name, NAMED_NETWORK).await?, None),
             StartMethod::RingApply => (self.ring_apply(&name)?, Some(self.id_of(&name).await?)),
-            StartMethod::RingApi => {
-                let began = now()?;
-                let answer = self.ring.send(Method::POST, "/deployments", manifest(&name).to_string()).await?.json()?;
-                (began, answer["deployments"][0]["id"].as_str().map(str::to_owned))
+            StartMethod::RingApi => self.ring_api(&manifest(&name)).await?,
+            StartMethod::RingApiSeparated => {
+                let mut manifest = manifest(&name);
+                manifest["deployments"][&name]["network"] = json!({ "join_internal": ["back"] });
+                self.ring_api(&manifest).await?
             }
         };
         let started = self.start_time(&name)?;
@@ -169,6 +179,13 @@ impl<'a> TestBed<'a> {
         let began = now()?;
         command::run(self.cluster.cli().command(["apply".as_ref(), "-f".as_ref(), file.as_os_str()]))?.ok()?;
         Ok(began)
+    }
+
+    /// Returns the time of the request, and the id of the deployment.
+    async fn ring_api(&mut self, manifest: &Value) -> Result<(u128, Option<String>)> {
+        let began = now()?;
+        let answer = self.ring.send(Method::POST, "/deployments", manifest.to_string()).await?.json()?;
+        Ok((began, answer["deployments"][0]["id"].as_str().map(str::to_owned)))
     }
 
     async fn id_of(&mut self, name: &str) -> Result<String> {
