@@ -105,3 +105,23 @@ async fn only_an_administrator_changes_what_such_a_deployment_runs() {
     admin.post("/secrets", &secret("preload", "b")).await.expect(200);
     control.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_an_administrator_chooses_the_export_that_a_host_mounts() {
+    let control = TestControlNode::first().await;
+    let admin = control.admin().await;
+    let pipeline = admin.new_token("pipeline", &SCOPES).await;
+    let volume = |name: &str| json!({ "namespace": "ns", "name": name, "driver": "nfs", "source": "nas.test:/exports" });
+    let mount = |name: &str| json!({ "type": "volume", "driver": "nfs", "source": name, "destination": "/data" });
+    apply(&admin, &worker("agent", &json!({ "volumes": [root_disk(), mount("scripts")] }))).await;
+    assert_refused(&pipeline.post("/volumes", &volume("scripts")).await, 403, "input of an administrator");
+    admin.post("/volumes", &volume("scripts")).await.expect(200);
+
+    // Neither order of the volume and its first mount passes.
+    apply(&pipeline, &worker("early", &json!({ "volumes": [mount("late")] }))).await;
+    assert_refused(&pipeline.post("/volumes", &volume("late")).await, 403, "volume after the mount");
+    pipeline.post("/volumes", &volume("unused")).await.expect(200);
+    let late = worker("late", &json!({ "volumes": [mount("unused")] }));
+    assert_refused(&pipeline.post("/deployments", &late).await, 422, "mount after the volume");
+    control.stop().await;
+}

@@ -109,3 +109,23 @@ async fn the_apply_of_a_job_warns_about_a_waiting_dependent_with_another_build()
     let reply = apply(2, false).await;
     assert!(reply.contains("'web' starts next, but its dependency 'migrate' last ran with another build"), "{reply}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_an_administrator_replaces_the_image_of_a_deployment_that_reaches_its_host() {
+    let (control, good, other) = (TestControlNode::first().await, TestImage::new(&[1]), TestImage::new(&[2]));
+    let admin = control.admin().await;
+    let pipeline = admin.new_token("pipeline", &["deployments:write"]).await.client();
+    good.push(&admin.client(), "1").await.unwrap();
+    let mut agent = manifest("web:1");
+    agent["deployments"]["web"]["config"] = json!({ "user": { "privileged": true } });
+    admin.post("/deployments", &agent).await.expect(200);
+
+    // A restart would resolve the moved tag.
+    let refusal = other.push(&pipeline, "1").await.unwrap_err().to_string();
+    assert!(refusal.contains("only an administrator can change its image"), "{refusal}");
+    assert!(pipeline.delete_image(&shop(), "web:1").await.is_err());
+    let state = control.store.read().await.unwrap();
+    assert_eq!(state.stored_image(&shop(), "ring.internal/web:1").unwrap().contents.digest, digest(&good.config));
+    other.push(&pipeline, "2").await.unwrap();
+    other.push(&admin.client(), "1").await.unwrap();
+}
