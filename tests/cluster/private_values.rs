@@ -11,7 +11,7 @@ use ring_testkit::cluster::Options;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::secret_leaks::{SearchText, find_texts, node_dir, post, save_replies, snapshots};
+use super::secret_leaks::{SearchText, files, find_texts, node_dir, post, save_replies, snapshots};
 
 const MANIFEST: &str = r#"
 release: {name: shop}
@@ -44,12 +44,14 @@ services:
     environment: [IN_ENVIRONMENT, MODE=PUBLIC]
     healthcheck: {test: "ping ${IN_CHECK}"}
     configs: [inline]
+    volumes: ["./tls.key:/etc/tls.key:ro", "./keys:/etc/keys"]
 configs:
   inline: {content: "dsn ${IN_CONFIG}"}
 "#;
 
 const VARIABLES: [&str; 5] = ["IN_CONFIG", "IN_COMMAND", "IN_ENVIRONMENT", "IN_CHECK", "IN_WORDS"];
-const OTHER_PLACES: [&str; 4] = ["IN_ENV_FILE", "IN_PRIVATE_FILE", "LITERAL_OPTION", "LITERAL_VARIABLE"];
+const OTHER_PLACES: [&str; 6] =
+    ["IN_ENV_FILE", "IN_PRIVATE_FILE", "IN_MOUNTED_FILE", "IN_MOUNTED_FOLDER", "LITERAL_OPTION", "LITERAL_VARIABLE"];
 const PUBLIC: &str = "visible-to-all";
 
 /// The files of a project, with new values in all places.
@@ -69,8 +71,12 @@ impl Project {
         write("compose.yaml", COMPOSE);
         write(".env", &VARIABLES.map(|name| format!("{name}={}\n", values[name])).concat());
         write("web.env", &format!("REGION={}\n", values["IN_ENV_FILE"]));
-        write("licence.txt", &values["IN_PRIVATE_FILE"]);
-        fs::set_permissions(dir.path().join("licence.txt"), fs::Permissions::from_mode(0o600)).unwrap();
+        fs::create_dir(dir.path().join("keys")).unwrap();
+        for (file, place) in [("licence.txt", "IN_PRIVATE_FILE"), ("tls.key", "IN_MOUNTED_FILE"), ("keys/a", "IN_MOUNTED_FOLDER")]
+        {
+            write(file, &values[place]);
+            fs::set_permissions(dir.path().join(file), fs::Permissions::from_mode(0o600)).unwrap();
+        }
         Self { dir, values }
     }
 
@@ -161,6 +167,13 @@ fn no_route_command_or_file_shows_a_private_value() {
     assert_eq!(find_texts(seen.path(), &texts), BTreeSet::new());
 
     assert!(!snapshots(cluster.control(0)).is_empty());
+    // The search cannot see compressed text, and without encryption a blob file is a stream of zstd.
+    let blobs = files(&cluster.control(0).data_dir().join("blobs"));
+    assert!(blobs.len() >= 8, "{blobs:?}");
+    for blob in blobs {
+        let bytes = fs::read(&blob).unwrap();
+        assert_ne!(bytes[48..52], [0x28, 0xB5, 0x2F, 0xFD], "{}", blob.display());
+    }
     for node in [cluster.agent(0), cluster.control(0)] {
         node.stop().unwrap();
         assert_eq!(find_texts(node_dir(node), &texts), BTreeSet::new(), "{}", node.name());

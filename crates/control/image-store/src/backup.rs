@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::Path;
 
+use ring_store::Cipher;
 use tokio::runtime::Handle;
 
 use crate::blobs::Blobs;
@@ -45,9 +46,9 @@ impl Blobs {
 }
 
 /// Verifies and stores the blobs of a backup, while the control node is stopped. It blocks.
-pub fn restore(data_dir: &Path, options: BlobOptions, input: impl Read) -> Result<()> {
+pub fn restore(data_dir: &Path, cipher: Cipher, options: BlobOptions, input: impl Read) -> Result<()> {
     // A new host can still have the default quota, and must not lose images for that reason.
-    let disk = Disk::open(data_dir, BlobOptions { quota: u64::MAX, ..options })?;
+    let disk = Disk::open(data_dir, cipher, BlobOptions { quota: u64::MAX, ..options })?;
     let mut input = BufReader::new(input);
     while !input.fill_buf().map_err(Error::unavailable)?.is_empty() {
         let damaged = || Error::Invalid("the images of the backup end early or are damaged".to_owned());

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use futures::future::join;
 use ring_state::RowKey;
 use ring_store::Update;
 use ring_types::Backoff;
@@ -23,7 +24,7 @@ impl Blobs {
         tokio::select! {
             () = self.watch_images() => {}
             () = self.keep_reconciled() => {}
-            () = self.scrub() => {}
+            _ = join(self.encrypt_old_files(), self.scrub()) => {}
         }
     }
 
@@ -88,6 +89,25 @@ impl Blobs {
             result = result.and(copied);
         }
         result
+    }
+
+    /// Ends when all files are encrypted. The start does not wait for it, because it would pause the API for gigabytes.
+    async fn encrypt_old_files(&self) {
+        let mut remaining = self.disk.keys();
+        while !remaining.is_empty() {
+            let mut last_error = None;
+            for key in std::mem::take(&mut remaining) {
+                let file = key.clone();
+                if let Err(error) = self.on_disk(move |disk| disk.encrypt(&file)).await.flatten() {
+                    last_error = Some(error);
+                    remaining.push(key);
+                }
+            }
+            if let Some(error) = last_error {
+                tracing::warn!(%error, blobs = remaining.len(), "cannot encrypt the stored images of an earlier release yet");
+                sleep(INTERVAL).await;
+            }
+        }
     }
 
     /// Reads all blobs, so that damage is found while another copy is intact. The reader deletes and reports a damaged blob.

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ring_image_store::{BlobKey, BlobOptions, Disk, Error, Origin, Part, Result};
+use ring_store::Cipher;
 use ring_types::Name;
 use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
@@ -27,14 +28,40 @@ fn part(data: &[u8], start: usize, end: usize) -> Part {
     Part { blob_size: data.len() as u64, offset: start as u64, frame: zstd::bulk::compress(&data[start..end], 1).unwrap() }
 }
 
+/// The parts between these borders of `DATA`, as format 6 has stored them.
+fn format_6(borders: &[usize]) -> Vec<u8> {
+    let mut file = Vec::new();
+    for &[start, end] in borders.array_windows() {
+        let Part { blob_size, offset, frame } = part(DATA, start, end);
+        let fields = [0x28_184D_2A50, blob_size, (end - start) as u64, frame.len() as u64, crc32fast::hash(&frame).into()];
+        let fields = fields.map(u64::to_le_bytes).concat();
+        let checksum = crc32fast::hash(&[key(DATA).digest().as_bytes(), &offset.to_le_bytes(), &fields].concat());
+        file.extend([fields, u64::from(checksum).to_le_bytes().to_vec(), frame].concat());
+    }
+    file
+}
+
+/// zstd leaves so short a text as it is.
+fn shows_data(path: &Path) -> bool {
+    fs::read(path).unwrap().windows(5).any(|bytes| bytes == b"layer")
+}
+
 impl Host {
+    fn with_file(extension: &str, content: &[u8], min_free: u64) -> Self {
+        let host = Self::new();
+        fs::create_dir_all(host.dir.path().join("blobs/shop")).unwrap();
+        fs::write(host.path(DATA, extension), content).unwrap();
+        Self::open(host.dir, min_free)
+    }
+
     fn new() -> Self {
         Self::open(tempfile::tempdir().unwrap(), 0)
     }
 
     /// The quota has room for two small blobs.
     fn open(dir: TempDir, min_free: u64) -> Self {
-        let disk = Disk::open(dir.path(), BlobOptions { quota: 8192, min_free, ..BlobOptions::default() }).unwrap();
+        let options = BlobOptions { quota: 8192, min_free, ..BlobOptions::default() };
+        let disk = Disk::open(dir.path(), Cipher::new(&[7; 32]), options).unwrap();
         Self { dir, disk: Arc::new(disk) }
     }
 
@@ -69,7 +96,51 @@ fn repeated_overlapping_and_early_parts_give_the_same_blob() {
     for offset in 0..=DATA.len() {
         assert_eq!(host.read(offset as u64).unwrap(), DATA[offset..]);
     }
-    assert_eq!(zstd::decode_all(fs::File::open(host.path(DATA, "blob")).unwrap()).unwrap(), DATA);
+    assert!(!shows_data(&host.path(DATA, "blob")));
+}
+
+#[test]
+fn a_blob_of_format_6_is_readable_before_during_and_after_its_encryption() {
+    let host = Host::with_file("blob", &format_6(&[0, 10, DATA.len()]), 0);
+    let leftover = host.dir.path().join("blobs/.encrypting");
+    fs::write(&leftover, "from a crash").unwrap();
+    assert!(shows_data(&host.path(DATA, "blob")));
+    assert_eq!(host.read(0).unwrap(), DATA);
+    let reader = host.disk.read(&key(DATA), 0).unwrap();
+
+    assert_eq!(host.disk.keys(), [key(DATA)]);
+    host.disk.encrypt(&key(DATA)).unwrap();
+    assert!(!shows_data(&host.path(DATA, "blob")) && !leftover.exists());
+    assert_eq!(reader.map(|part| part.unwrap().1).collect::<Vec<_>>(), [10, 21]);
+    assert_eq!(host.read(0).unwrap(), DATA);
+    assert_eq!(Host::open(host.dir, 0).read(0).unwrap(), DATA);
+}
+
+#[test]
+fn an_upload_of_format_6_continues_before_or_after_its_encryption() {
+    for continues_first in [true, false] {
+        let host = Host::with_file("part", &format_6(&[0, 10]), 0);
+        if continues_first {
+            assert_eq!(host.send(10, 20), 20);
+        }
+        host.disk.encrypt(&key(DATA)).unwrap();
+        host.send(10, DATA.len());
+        assert!(!shows_data(&host.path(DATA, "blob")));
+        assert_eq!(host.read(0).unwrap(), DATA);
+    }
+}
+
+#[test]
+fn the_encryption_waits_for_space_and_hides_no_damage() {
+    let mut file = format_6(&[0, 10, DATA.len()]);
+    let full = Host::with_file("blob", &file, u64::MAX);
+    assert!(matches!(full.disk.encrypt(&key(DATA)), Err(Error::NoSpace(_))));
+    assert_eq!(full.read(0).unwrap(), DATA);
+
+    *file.last_mut().unwrap() ^= 1;
+    let damaged = Host::with_file("blob", &file, 0);
+    damaged.disk.encrypt(&key(DATA)).unwrap();
+    assert_eq!((damaged.has(DATA), damaged.disk.damaged_count()), (false, 1));
 }
 
 #[test]

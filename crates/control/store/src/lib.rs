@@ -29,7 +29,7 @@ mod transport;
 mod upgrade;
 
 pub use config::{Compaction, ConnectError, PeerConnector, StoreConfig, Timing};
-pub use disk::cipher::Cipher;
+pub use disk::cipher::{Cipher, Undecryptable, is_sealed};
 pub use disk::failpoint::FAILPOINTS;
 pub use error::{MemberError, MissingMember, ProposeError, ReadError, StoreError};
 /// The clock of the host, for times that are not part of the log. It can be behind the log, and it can jump.

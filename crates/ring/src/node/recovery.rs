@@ -177,7 +177,7 @@ fn restore_snapshot(settings: &NodeSettings, args: &SnapshotRestore, invites: bo
     if restored.images > 0 {
         let failed = |error| (format!("the cluster is restored, but not all its images: {error:#}"), Some(RETRY_IMAGES));
         match downloaded {
-            Some(download) => download.restore_images(&options.data_dir, node.blobs).map_err(failed)?,
+            Some(download) => download.restore_images(&options.data_dir, &options.key, node.blobs).map_err(failed)?,
             None => print_note(
                 "A snapshot file has no image contents. Push the images again that `ring image list` shows as missing.",
             ),

@@ -24,10 +24,10 @@ pub(super) struct Download {
 
 impl Download {
     /// Streams the blobs into the image store, because they may not fit into a temporary file.
-    pub(super) fn restore_images(&self, data_dir: &Path, options: BlobOptions) -> Result<()> {
+    pub(super) fn restore_images(&self, data_dir: &Path, key: &SecretKey, options: BlobOptions) -> Result<()> {
         let (reader, writer) = std::io::pipe()?;
         std::thread::scope(|scope| {
-            let storing = scope.spawn(|| restore_images(data_dir, options, reader));
+            let storing = scope.spawn(|| restore_images(data_dir, key, options, reader));
             let read = self.repository.read_file(&self.backup.id, IMAGES_FILE, writer);
             // A failure at one end of the pipe also ends the other, so either error can be the cause.
             match (storing.join().map_err(|_| anyhow!("internal error in the image store"))?, read) {

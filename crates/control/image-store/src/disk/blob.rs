@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use ring_store::Cipher;
 use ring_support::files::{missing_ok, sync_parent};
 use sha2::{Digest as _, Sha256};
 
@@ -14,7 +15,7 @@ use crate::key::BlobKey;
 pub(super) const COMPLETE: &str = "blob";
 pub(super) const PARTIAL: &str = "part";
 /// A sync of the Raft log can wait for the unsynced data of other files, so this data stays small.
-const SYNC_BYTES: u64 = 8 << 20;
+pub(super) const SYNC_BYTES: u64 = 8 << 20;
 
 /// The uncompressed bytes of a blob that a control node has. Both are 0 for an unknown blob.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,6 +32,7 @@ impl Progress {
 }
 
 pub(super) struct BlobFile {
+    cipher: Cipher,
     key: BlobKey,
     pub(super) path: PathBuf,
     pub(super) progress: Progress,
@@ -40,13 +42,13 @@ pub(super) struct BlobFile {
 }
 
 impl BlobFile {
-    pub(super) fn new(root: &Path, key: &BlobKey, extension: &str) -> Self {
+    pub(super) fn new(root: &Path, cipher: Cipher, key: &BlobKey, extension: &str) -> Self {
         let path = root.join(key.namespace.as_str()).join(key.hex()).with_extension(extension);
-        Self { key: key.clone(), path, progress: Progress::default(), stamp: Stamp::default(), hash: Sha256::new() }
+        Self { cipher, key: key.clone(), path, progress: Progress::default(), stamp: Stamp::default(), hash: Sha256::new() }
     }
 
     pub(super) fn open(&self) -> io::Result<PartFile> {
-        PartFile::open(&self.key, &self.path)
+        PartFile::open(&self.cipher, &self.key, &self.path)
     }
 
     /// Reads the file again if it has changed since the last use.
@@ -112,6 +114,13 @@ impl BlobFile {
         }
         (self.progress, self.stamp) = (progress, file.metadata()?.into());
         Ok(true)
+    }
+
+    /// Takes another file with the same parts.
+    pub(super) fn replace_with(&mut self, copy: &Path) -> io::Result<()> {
+        fs::rename(copy, &self.path)?;
+        self.stamp = fs::metadata(&self.path)?.into();
+        sync_parent(&self.path)
     }
 
     pub(super) fn delete(&mut self) -> io::Result<()> {

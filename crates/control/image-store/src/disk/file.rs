@@ -1,12 +1,12 @@
-//! The format of a blob file: its parts in order, each after a header with checksums.
+//! The format of a blob file: its encrypted parts in order, each after a header.
 //!
-//! A header is a skippable zstd frame, so `zstd -d < FILE` prints the blob. Its numbers are little-endian:
+//! The numbers of a header are little-endian:
 //!
 //! | bytes | content |
 //! |---|---|
 //! | 8 | [`PREFIX`] |
-//! | 8, 8, 8 | size of the blob, of the part and of its frame |
-//! | 8 | CRC-32 of the frame |
+//! | 8, 8, 8 | size of the blob, of the part and of its stored frame |
+//! | 8 | 0, or the CRC-32 of a frame from before format 7, which is not encrypted |
 //! | 8 | CRC-32 of the digest, the offset and the bytes above; it also detects a file with a wrong name |
 
 use std::fs::{File, Metadata};
@@ -14,12 +14,15 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 
+use ring_store::{Cipher, is_sealed};
+
 use crate::key::BlobKey;
 use crate::part::Part;
 
 const HEADER: usize = 48;
 /// The magic number and length of a skippable frame (RFC 8878, 3.1.2).
 const PREFIX: u64 = 0x184D_2A50 | ((HEADER as u64 - 8) << 32);
+const MAX_STORED_FRAME: u64 = (Part::MAX_FRAME + Cipher::OVERHEAD) as u64;
 
 /// Differs after another program has changed or replaced the file.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -45,10 +48,16 @@ fn header_checksum(key: &BlobKey, offset: u64, fields: &[u8]) -> u64 {
     crc32fast::hash(&[key.digest().as_bytes(), &offset.to_le_bytes(), fields].concat()).into()
 }
 
-pub(super) fn encode(key: &BlobKey, part: &Part, size: u64) -> Vec<u8> {
-    let fields = [PREFIX, part.blob_size, size, part.frame.len() as u64, crc32fast::hash(&part.frame).into()];
-    let fields = fields.map(u64::to_le_bytes).concat();
-    [&fields, header_checksum(key, part.offset, &fields).to_le_bytes().as_slice(), &part.frame].concat()
+/// A frame opens only at its own offset of its own blob.
+fn place(key: &BlobKey, offset: u64) -> Vec<u8> {
+    format!("{} {} {offset}", key.namespace, key.digest()).into_bytes()
+}
+
+/// The stored form of a part with `size` uncompressed bytes.
+pub(super) fn encode(cipher: &Cipher, key: &BlobKey, part: &Part, size: u64) -> Vec<u8> {
+    let frame = cipher.seal(&place(key, part.offset), &part.frame);
+    let fields = [PREFIX, part.blob_size, size, frame.len() as u64, 0].map(u64::to_le_bytes).concat();
+    [&fields, header_checksum(key, part.offset, &fields).to_le_bytes().as_slice(), &frame].concat()
 }
 
 pub(super) struct Header {
@@ -59,6 +68,7 @@ pub(super) struct Header {
 }
 
 pub(super) struct PartFile {
+    cipher: Cipher,
     key: BlobKey,
     file: File,
     /// Start of the next part in the file.
@@ -68,18 +78,25 @@ pub(super) struct PartFile {
 }
 
 impl PartFile {
-    pub(super) fn open(key: &BlobKey, path: &Path) -> io::Result<Self> {
-        Ok(Self { key: key.clone(), file: File::open(path)?, position: 0, offset: 0 })
+    pub(super) fn open(cipher: &Cipher, key: &BlobKey, path: &Path) -> io::Result<Self> {
+        Ok(Self { cipher: cipher.clone(), key: key.clone(), file: File::open(path)?, position: 0, offset: 0 })
     }
 
     pub(super) fn header(&self) -> io::Result<Header> {
         let mut words = [[0; 8]; HEADER / 8];
         self.file.read_exact_at(words.as_flattened_mut(), self.position)?;
         let [_, blob_size, size, frame_size, checksum, own] = words.map(u64::from_le_bytes);
-        if own != header_checksum(&self.key, self.offset, words[..5].as_flattened()) || frame_size > Part::MAX_FRAME as u64 {
+        if own != header_checksum(&self.key, self.offset, words[..5].as_flattened()) || frame_size > MAX_STORED_FRAME {
             return Err(ErrorKind::InvalidData.into());
         }
         Ok(Header { blob_size, size, frame_size, checksum })
+    }
+
+    /// Whether the next part is encrypted.
+    pub(super) fn is_encrypted(&self) -> io::Result<bool> {
+        let mut start = [0];
+        self.file.read_exact_at(&mut start, self.position + HEADER as u64)?;
+        Ok(is_sealed(&start))
     }
 
     /// Reads the part that contains the byte at `offset`. It cannot go backwards.
@@ -89,11 +106,13 @@ impl PartFile {
             self.skip(&header);
             header = self.header()?;
         }
-        let mut part = Part { blob_size: header.blob_size, offset: self.offset, frame: vec![0; header.frame_size as usize] };
-        self.file.read_exact_at(&mut part.frame, self.position + HEADER as u64)?;
-        if u64::from(crc32fast::hash(&part.frame)) != header.checksum {
+        let mut stored = vec![0; header.frame_size as usize];
+        self.file.read_exact_at(&mut stored, self.position + HEADER as u64)?;
+        if !is_sealed(&stored) && u64::from(crc32fast::hash(&stored)) != header.checksum {
             return Err(ErrorKind::InvalidData.into());
         }
+        let frame = self.cipher.open(&place(&self.key, self.offset), &stored).map_err(|_| ErrorKind::InvalidData)?;
+        let part = Part { blob_size: header.blob_size, offset: self.offset, frame };
         self.skip(&header);
         Ok(part)
     }

@@ -2,6 +2,7 @@
 
 mod blob;
 mod file;
+mod migration;
 mod reader;
 mod space;
 
@@ -12,6 +13,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 use std::{fs, io};
 
+use ring_store::Cipher;
 use tokio::sync::Notify;
 
 pub use self::blob::Progress;
@@ -32,6 +34,7 @@ pub enum Origin {
 
 pub struct Disk {
     root: PathBuf,
+    cipher: Cipher,
     pub(crate) options: BlobOptions,
     index: Mutex<Index>,
     /// The sum of [`Entry::bytes`]. It changes only under the lock of the index.
@@ -59,10 +62,10 @@ struct Entry {
 
 impl Disk {
     /// Lists the existing blobs. The first write creates the directory. Files with other names are never touched.
-    pub fn open(data_dir: &Path, options: BlobOptions) -> Result<Self> {
+    pub fn open(data_dir: &Path, cipher: Cipher, options: BlobOptions) -> Result<Self> {
         let root = std::path::absolute(data_dir.join(&options.directory)).map_err(Error::at(data_dir))?;
         let (index, used, damaged, outdated) = Default::default();
-        let disk = Self { root, options, index, used, damaged, outdated };
+        let disk = Self { root, cipher, options, index, used, damaged, outdated };
         if disk.root.try_exists().map_err(Error::at(&disk.root))? {
             disk.scan().map_err(Error::at(&disk.root))?;
         }
@@ -115,7 +118,7 @@ impl Disk {
             let offset = file.progress.offset;
             let new = offset.checked_sub(part.offset).and_then(|known| data.get(known as usize..));
             let Some(new) = new.filter(|new| !new.is_empty()) else { return Ok(file.progress) };
-            let record = file::encode(key, &part.clone().starting_at(offset)?, new.len() as u64);
+            let record = file::encode(&self.cipher, key, &part.clone().starting_at(offset)?, new.len() as u64);
             self.reserve(key, file.stamp.bytes + record.len() as u64)?;
             let error = match file.append(&record, new, part.blob_size) {
                 Ok(true) => return Ok(file.progress),
@@ -132,7 +135,10 @@ impl Disk {
     }
 
     fn note_write(&self, key: &BlobKey, extension: &str, origin: Origin) -> Arc<Mutex<BlobFile>> {
-        let new = || Entry { file: Arc::new(Mutex::new(BlobFile::new(&self.root, key, extension))), bytes: 0, pending: None };
+        let new = || {
+            let file = BlobFile::new(&self.root, self.cipher.clone(), key, extension);
+            Entry { file: Arc::new(Mutex::new(file)), bytes: 0, pending: None }
+        };
         let mut index = lock(&self.index);
         let entry = index.blobs.entry(key.clone()).or_insert_with(new);
         entry.pending = Some((Instant::now(), origin));

@@ -32,7 +32,7 @@ impl Disk {
     }
 
     /// Another stamp means that a repair has already replaced the file.
-    fn discard(&self, key: &BlobKey, damaged: Stamp) -> Result<()> {
+    pub(super) fn discard(&self, key: &BlobKey, damaged: Stamp) -> Result<()> {
         let Some(file) = self.file(key) else { return Ok(()) };
         self.with_file(key, &file, |file| if file.stamp == damaged { self.delete_damaged(file) } else { Ok(()) })
     }

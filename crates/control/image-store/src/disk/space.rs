@@ -19,6 +19,10 @@ const RESUME_TIME: Duration = Duration::from_hours(24);
 /// A push counts as running for this time after a part, and after the start of its commit.
 const PUSH_TIME: Duration = Duration::from_mins(10);
 
+fn no_space(cause: &str, remedy: &str) -> Error {
+    Error::NoSpace(format!("{cause}; see `ring image list` and `ring image delete`, or {remedy}"))
+}
+
 impl Disk {
     pub(super) fn set_bytes(&self, index: &mut Index, key: &BlobKey, bytes: u64) {
         if let Some(entry) = index.blobs.get_mut(key) {
@@ -29,23 +33,30 @@ impl Disk {
 
     /// Lets the file of a blob grow to `bytes`.
     pub(super) fn reserve(&self, key: &BlobKey, bytes: u64) -> Result<()> {
-        let space =
-            create_folder(&self.root).and_then(|()| Ok(rustix::fs::statvfs(&self.root)?)).map_err(Error::at(&self.root))?;
+        let free = self.free_bytes()?;
         let mut index = lock(&self.index);
         let added = bytes.next_multiple_of(BLOCK).saturating_sub(index.blobs.get(key).map_or(0, |entry| entry.bytes));
-        let full = |cause: String, other: &str| {
-            Err(Error::NoSpace(format!("{cause}; see `ring image list` and `ring image delete`, or {other}")))
-        };
         if self.used_bytes() + added > self.options.quota {
             let cause = format!("the stored images would exceed their quota of {}", Memory(self.options.quota));
-            return full(cause, "raise server.image_store.quota");
+            return Err(no_space(&cause, "raise server.image_store.quota"));
         }
-        if space.f_bavail.saturating_mul(space.f_frsize) < self.options.min_free.saturating_add(added) {
-            let cause = format!("the disk of the stored images would have less than {} free", Memory(self.options.min_free));
-            return full(cause, "free space on the control node, or lower server.image_store.min_free");
-        }
+        self.check_free(free, added)?;
         self.set_bytes(&mut index, key, bytes);
         Ok(())
+    }
+
+    pub(super) fn free_bytes(&self) -> Result<u64> {
+        let space =
+            create_folder(&self.root).and_then(|()| Ok(rustix::fs::statvfs(&self.root)?)).map_err(Error::at(&self.root))?;
+        Ok(space.f_bavail.saturating_mul(space.f_frsize))
+    }
+
+    pub(super) fn check_free(&self, free: u64, added: u64) -> Result<()> {
+        if free >= self.options.min_free.saturating_add(added) {
+            return Ok(());
+        }
+        let cause = format!("the disk of the stored images would have less than {} free", Memory(self.options.min_free));
+        Err(no_space(&cause, "free space on the control node, or lower server.image_store.min_free"))
     }
 
     /// Protects blobs until the log has their image. A hold that arrives after its release has no effect.

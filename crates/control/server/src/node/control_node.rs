@@ -31,6 +31,7 @@ use super::address_file::store_addresses;
 use super::cluster_port::{self, wait_for_drain};
 use super::heartbeat_sink::ControllerHeartbeats;
 use super::host::Settings;
+use super::init::blob_cipher;
 use super::ports::Ports;
 use super::raft_connector::RaftConnector;
 use super::rekeyer::KeyringRekeyer;
@@ -90,7 +91,7 @@ impl ControlNodeBuilder {
     pub(super) fn start(self, store: Store, ports: Ports) -> Result<ControlNode, NodeError> {
         let member = self.record.member.clone().ok_or_else(|| NodeError::UnexpectedReply("no member".to_owned()))?;
         self.check_secret(&store.local_state())?;
-        let disk = Disk::open(self.files.data_dir(), self.settings.blobs.clone())?;
+        let disk = Disk::open(self.files.data_dir(), blob_cipher(&self.secret), self.settings.blobs.clone())?;
         let stop = CancellationToken::new();
         let received_heartbeats = Heartbeats::new();
         let peers = Peers::new(store.clone(), self.dialer.with_purpose(Purpose::Member));

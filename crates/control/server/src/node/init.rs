@@ -177,6 +177,10 @@ pub(super) fn store_cipher(secret: &SecretKey) -> Cipher {
     Cipher::new(&Zeroizing::new(secret.derive(&[b"ring/store"])))
 }
 
+pub(super) fn blob_cipher(secret: &SecretKey) -> Cipher {
+    Cipher::new(&Zeroizing::new(secret.derive(&[b"ring/blobs"])))
+}
+
 pub(super) fn store_config(data_dir: &std::path::Path, record: &HostRecord, secret: &SecretKey) -> StoreConfig {
     let member = record.member.as_ref();
     let (id, address) = member.map_or((FIRST_MEMBER, ""), |m| (m.id, m.address.as_str()));

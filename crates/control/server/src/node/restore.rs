@@ -1,13 +1,15 @@
 //! Restores a cluster from a snapshot on a new or wiped host.
 
 use std::collections::BTreeMap;
+use std::io::Read;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ring_ca::pki::{
     Authority, CertificateRequest, HostFiles, HostRecord, Identity, JoinTokenText, MemberRecord, PkiError, SecretKey,
 };
+use ring_image_store::BlobOptions;
 use ring_state::{
     AuditContext, AuditedCommand, Command, EnrolNode, HostCommand, JoinRole, JoinToken, KeyDigest, NewIncarnation, ReplaceNode,
     State,
@@ -18,7 +20,7 @@ use uuid::Uuid;
 
 use super::NodeError;
 use super::host::{api_address, api_listen, resolve_name, store_dir};
-use super::init::store_config;
+use super::init::{blob_cipher, store_config};
 use super::replacement::set_foreign_ledger_aside;
 
 /// New hosts can take a day to arrive.
@@ -124,6 +126,14 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreResult, NodeError> {
     restore_backup(&store_config(&options.data_dir, &record, &options.key), backup, commands, wall_clock())?;
     files.write_record(&record)?;
     Ok(RestoreResult { summary, generation, member, continues_node: former.is_some(), images, join_commands })
+}
+
+/// Stores the images of a backup of the cluster, while the control node is stopped. It blocks.
+///
+/// # Errors
+/// [`NodeError::Images`] when the images are damaged, or the disk is full.
+pub fn restore_images(data_dir: &Path, key: &SecretKey, options: BlobOptions, input: impl Read) -> Result<(), NodeError> {
+    Ok(ring_image_store::restore(data_dir, blob_cipher(key), options, input)?)
 }
 
 /// Returns the node of the snapshot that this host continues.

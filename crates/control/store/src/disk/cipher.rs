@@ -1,4 +1,4 @@
-//! Encrypts log entries and rows, on the disk and in snapshots. See docs/design/security.md#the-store.
+//! Encrypts what a control node writes to its disk and into snapshots. See docs/design/security.md#the-store.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use aws_lc_rs::digest::{SHA256, digest};
 
-/// The first byte of an encrypted value. No row or log entry of an earlier format starts with it.
+/// The first byte of an encrypted value. No row, log entry or zstd frame of an earlier format starts with it.
 const MARK: u8 = 0;
 
 /// The key of a store. All members of a cluster have the same one.
@@ -16,17 +16,20 @@ pub struct Cipher(Arc<LessSafeKey>);
 /// The value is damaged, or belongs to another key or place.
 #[derive(Debug, thiserror::Error)]
 #[error("a value cannot be decrypted")]
-pub(crate) struct Undecryptable;
+pub struct Undecryptable;
 
 impl Cipher {
+    /// The bytes that the encryption adds to a value: the mark and the tag.
+    pub const OVERHEAD: usize = 1 + 16;
+
     pub fn new(key: &[u8; 32]) -> Self {
         let key = UnboundKey::new(&AES_256_GCM_SIV, key).unwrap_or_else(|_| unreachable!("the key has the right length"));
         Self(Arc::new(LessSafeKey::new(key)))
     }
 
     /// `place` is the key of the value in the database or snapshot.
-    pub(crate) fn seal(&self, place: &[u8], clear: &[u8]) -> Vec<u8> {
-        let mut sealed = Vec::with_capacity(1 + clear.len() + AES_256_GCM_SIV.tag_len());
+    pub fn seal(&self, place: &[u8], clear: &[u8]) -> Vec<u8> {
+        let mut sealed = Vec::with_capacity(clear.len() + Self::OVERHEAD);
         sealed.push(MARK);
         sealed.extend_from_slice(clear);
         let tag = self.0.seal_in_place_separate_tag(nonce(place), Aad::from(place), &mut sealed[1..]);
@@ -35,7 +38,7 @@ impl Cipher {
     }
 
     /// A value without encryption stays as it is, because the migration reads earlier formats in the same way.
-    pub(crate) fn open(&self, place: &[u8], stored: &[u8]) -> Result<Vec<u8>, Undecryptable> {
+    pub fn open(&self, place: &[u8], stored: &[u8]) -> Result<Vec<u8>, Undecryptable> {
         let Some(sealed) = stored.strip_prefix(&[MARK]) else { return Ok(stored.to_vec()) };
         let mut clear = sealed.to_vec();
         let length = self.0.open_in_place(nonce(place), Aad::from(place), &mut clear).map_err(|_| Undecryptable)?.len();
@@ -50,7 +53,7 @@ impl Cipher {
     }
 }
 
-pub(crate) fn is_sealed(stored: &[u8]) -> bool {
+pub fn is_sealed(stored: &[u8]) -> bool {
     stored.first() == Some(&MARK)
 }
 

@@ -87,12 +87,13 @@ async fn a_lost_blob_is_reported_and_returns_with_a_push_or_a_backup() {
 
     let (stopped, path, mut blobs) = (control.stop().await, BackupLocation::CLUSTER_REPOSITORY, Vec::new());
     std::fs::remove_dir_all(stopped.0.path().join("blobs")).unwrap();
-    let password = HostFiles::new(stopped.0.path()).secret_key().unwrap().unwrap().backup_password(path);
+    let key = HostFiles::new(stopped.0.path()).secret_key().unwrap().unwrap();
+    let password = key.backup_password(path);
     let repository = Repository::open(&Target::Folder(folder.path().into()), path, &password, Arc::default()).unwrap().unwrap();
     for backup in repository.list().unwrap() {
         blobs.clear();
         repository.read_file(&backup.id, IMAGES_FILE, &mut blobs).unwrap();
-        restore_images(stopped.0.path(), BlobOptions::default(), blobs.as_slice()).unwrap();
+        restore_images(stopped.0.path(), &key, BlobOptions::default(), blobs.as_slice()).unwrap();
     }
     let control = TestControlNode::restart(stopped).await;
     assert!(image.is_intact_on(&control) && !control.admin().await.client().images(None).await.unwrap()[0].missing);

@@ -1,10 +1,14 @@
 //! Small images, and a client that pushes them as `shop/web`.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use ring_api::client::{Client, ClientError};
 use ring_api::model::CommitImage;
+use ring_image_store::{BlobKey, Disk};
 use ring_server::node::{BlobOptions, Settings};
+use ring_server::pki::HostFiles;
+use ring_store::Cipher;
 use ring_types::Name;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -87,7 +91,19 @@ impl TestImage {
     }
 
     pub(super) fn is_intact_on(&self, control: &TestControlNode) -> bool {
-        let read = |layer| std::fs::File::open(self.file(control, layer)).and_then(zstd::decode_all);
-        self.layers.iter().enumerate().all(|(i, layer)| read(i).is_ok_and(|stored| stored == *layer))
+        (0..self.layers.len()).all(|layer| self.stored_layer(control, layer).as_ref() == Some(&self.layers[layer]))
+    }
+
+    /// Reads a copy of the file, because a reader deletes a damaged one.
+    fn stored_layer(&self, control: &TestControlNode, layer: usize) -> Option<Vec<u8>> {
+        let (dir, file) = (tempfile::tempdir().unwrap(), self.file(control, layer));
+        let copy = dir.path().join(file.strip_prefix(control.dir.path()).unwrap());
+        std::fs::create_dir_all(copy.parent().unwrap()).unwrap();
+        std::fs::copy(file, copy).ok()?;
+        let secret = HostFiles::new(control.dir.path()).secret_key().unwrap().unwrap();
+        let disk = Disk::open(dir.path(), Cipher::new(&secret.derive(&[b"ring/blobs"])), BlobOptions::default()).unwrap();
+        let parts = Arc::new(disk).read(&BlobKey::new(&shop(), &digest(&self.layers[layer])).unwrap(), 0).ok()?;
+        let frames: Vec<_> = parts.map(|part| Some(part.ok()?.0.frame)).collect::<Option<_>>()?;
+        zstd::decode_all(frames.concat().as_slice()).ok()
     }
 }
