@@ -43,14 +43,18 @@ impl Shop {
 
     /// Runs `ring apply --wait`. The file `faults` contains the failing share of the requests to this version.
     fn release(&self, version: &str, faults: &str, canary: Value) -> Outcome {
+        self.apply(version, faults, json!({ "parallelism": 2, "canary": canary }), "shop".into())
+    }
+
+    fn apply(&self, version: &str, faults: &str, update: Value, release: Value) -> Outcome {
         let dir = self.0.lab.dir();
         let mut web = backend(&self.0, "web", "process", &[NODE], json!([{ "host": SHOP, "port": 8080, "tls": false }]));
         web["environment"]["VERSION"] = version.into();
         web["environment"]["FAULTS"] = json!(dir.join(faults));
         web["replicas"] = 2.into();
-        web["update"] = json!({ "parallelism": 2, "canary": canary });
+        web["update"] = update;
         let mut all = manifest([web]);
-        all["release"] = "shop".into();
+        all["release"] = release;
         let file = dir.join("shop.json");
         fs::write(&file, all.to_string()).unwrap();
         self.0.cluster.cli().run(["apply", file.to_str().unwrap(), "--wait"]).unwrap()
@@ -102,6 +106,19 @@ fn a_ready_canary_that_fails_a_fifth_of_its_requests_loses_its_traffic() {
     assert!(bad.len() >= 100 && bad.len() < others.len(), "{} and {} requests", bad.len(), others.len());
     // A busy machine needs longer, so the test only reports the time. `scripts/figures canary` measures it.
     report::line(&format!("the bad canary got {} requests in {:?}", bad.len(), bad[bad.len() - 1].sent - bad[0].sent));
+}
+
+#[test]
+fn a_release_without_a_canary_returns_when_its_route_fails() {
+    let Some(shop) = Shop::start("release-bad") else { return };
+    fs::write(shop.0.lab.dir().join("all"), "100").unwrap();
+    let traffic = shop.traffic();
+    shop.apply("bad", "all", json!({}), json!({ "name": "shop", "on_failure": "rollback" })).ok().unwrap();
+    wait::until(IN_TIME, "the failure of the release", || shop.release_number(2)["status"] == "failed").unwrap();
+    let message = shop.release_number(2)["message"].to_string();
+    assert!(message.contains("requests within 1m after the success"), "{message}");
+    traffic.wait_only("one").unwrap();
+    assert_eq!(shop.release_number(3)["rollback_to"], 1);
 }
 
 #[test]

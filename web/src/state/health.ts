@@ -10,7 +10,7 @@ export interface Health {
 const STATUSES: Record<Exclude<Tone, "bad">, string[]> = {
   good: ["running", "completed", "ready", "valid", "allowed", "succeeded"],
   busy: ["pending", "creating", "assigned", "claimed", "preparing", "starting", "joining", "progressing"],
-  warn: ["refused", "aborted"],
+  warn: ["restarting", "refused", "aborted"],
   idle: ["deleted", "exited", "superseded"],
 };
 const TONES = new Map(Object.entries(STATUSES).flatMap(([tone, names]) => names.map((name) => [name, tone as Tone])));

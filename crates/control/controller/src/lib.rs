@@ -9,7 +9,6 @@ mod ca_rotation;
 mod canary_judge;
 mod clock;
 mod cluster;
-mod config_restart;
 mod data_key_rotation;
 mod dead_member_cleanup;
 mod deliveries;
@@ -74,8 +73,6 @@ impl Controllers {
         tasks.spawn(supervise::run_while_leader("planner", cluster.clone(), stop.clone(), planner));
         let scaling = autoscaler::Autoscaler::new(heartbeats.clone(), options.clone());
         tasks.spawn(supervise::run_while_leader("autoscaling", cluster.clone(), stop.clone(), scaling));
-        let refresh = config_restart::ConfigRestart::new(options.clone());
-        tasks.spawn(supervise::run_while_leader("config-restart", cluster.clone(), stop.clone(), refresh));
         let releases = releases::Releases(options.clone());
         tasks.spawn(supervise::run_while_leader("releases", cluster.clone(), stop.clone(), releases));
         let rotation = data_key_rotation::DataKeyRotation::new(rekeyer, options.clone());

@@ -2,6 +2,7 @@
 //! without them.
 
 mod rates;
+mod releases;
 mod series;
 #[cfg(test)]
 mod tests;
@@ -15,6 +16,7 @@ use ring_types::traffic::{Comparison, Observation};
 use ring_types::{DeploymentId, NodeId, Timestamp};
 
 use rates::Periods;
+use releases::ReleaseTraffic;
 use series::Readings;
 
 /// An ingress node without a report for this time is silent. It sends one with each heartbeat.
@@ -70,6 +72,7 @@ fn add(sum: &mut Comparison, growth: Comparison) {
 pub(crate) struct Traffic {
     nodes: BTreeMap<NodeId, Reporter>,
     canaries: BTreeMap<DeploymentId, Tally>,
+    pub(crate) releases: ReleaseTraffic,
 }
 
 impl Traffic {
@@ -80,6 +83,7 @@ impl Traffic {
         let reporter = self.nodes.entry(node).or_insert_with(new);
         reporter.last_report = now;
         if let Some(period) = report.period {
+            self.releases.add(&period, now);
             reporter.periods.add(period, now);
         }
         for (canary, growth) in reporter.readings.advance(&report.canaries, now) {

@@ -49,8 +49,8 @@ use plan_builder::PlanBuilder;
 pub use preview::{Preview, PreviewInstance, is_time_to_fetch, next_nodes, preview};
 pub use rebalance::{PlannedMove, rebalance};
 pub use update::canary;
-pub use update::outdated::outdated_workers;
 pub use update::release::plan_releases;
+pub use update::watch::{judge_routes, watched_routes};
 
 /// Creates ids for new instances and runs, because the planner has no randomness.
 pub trait IdSource {

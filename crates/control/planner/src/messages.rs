@@ -95,6 +95,11 @@ pub(crate) fn no_such_dependency(namespace: &Name, name: &str) -> String {
     format!("dependency '{name}' does not exist in namespace '{namespace}': apply it, or remove it from depends_on")
 }
 
+/// A user has stopped the dependency.
+pub(crate) fn dependency_stopped(spec: &Specification) -> String {
+    format!("dependency '{0}' is stopped: start it with `ring start {1}/{0}`", spec.name, spec.namespace)
+}
+
 /// The dependency is a worker, but has to complete.
 pub(crate) fn never_completes(name: &str) -> String {
     format!("dependency '{name}' is a worker and never completes: set condition to running, or give it restart.on: failure")
@@ -207,6 +212,13 @@ pub(crate) fn not_restarted(end: &str) -> String {
     format!("{end}, and restart.on is never: check the logs, then apply the deployment again")
 }
 
+/// A worker with ports or routes has ended with the exit code 0.
+pub(crate) fn server_has_ended() -> String {
+    "exited with code 0, but a worker with ports or routes has to keep running: start its program in the foreground, or make a \
+     task a job"
+        .to_owned()
+}
+
 /// No node meets the rules of a worker with `replicas: all`.
 pub(crate) fn no_matching_node(spec: &Specification) -> String {
     format!("no node has the runtime {} and meets the placement rules: correct placement, or add or label a node", spec.runtime)
@@ -217,9 +229,9 @@ pub(crate) fn no_available_node() -> String {
     "all matching nodes are unreachable, cordoned or drained: see `ring node list`".to_owned()
 }
 
-/// A rule of a placement group that excludes a node.
+/// A rule of a placement group or a shared volume that excludes a node.
 pub(crate) fn group_rule(group: &str, rule: &str) -> RejectionReason {
-    RejectionReason::Group(format!("placement group '{group}' {rule}"))
+    RejectionReason::Group(format!("{group} {rule}"))
 }
 
 /// The worker has no replicas.

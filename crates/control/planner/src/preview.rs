@@ -10,7 +10,7 @@ use ring_state::{Deployment, Instance, State, Strategy, may_run};
 use ring_types::{DeploymentId, NodeId, PullPolicy};
 
 use crate::deployment::dependencies::UnmetDependency;
-use crate::deployment::{dependencies, references, view};
+use crate::deployment::{dependencies, view};
 use crate::job::queue;
 use crate::messages;
 use crate::placement::{InstanceCounts, Placer};
@@ -90,7 +90,6 @@ fn preview_deployment<'a>(state: &'a State, placer: &mut Placer<'a>, deployment:
     let waits_for = unmet
         .or_else(|| state.finishing_job(deployment).map(|job| messages::waits_for_job(job)))
         .or_else(|| queue::waiting_message(state, deployment))
-        .or_else(|| references::find_missing(state, deployment).map(|missing| missing.to_string()))
         .or_else(|| {
             let lacks_nodes = deployment.spec.every_node && !state.nodes().any(|node| node.matches(&deployment.spec));
             lacks_nodes.then(|| messages::no_matching_node(&deployment.spec))

@@ -235,7 +235,7 @@ const ROWS: &[Row] = &[
     ("Deployment", "timeout", "kind: job, timeout: 90s", |d| d.spec.timeout == Some(Span::seconds(90))),
     ("Deployment", "retries", "kind: job, retries: 2", |d| d.spec.retries == 2),
     ("Deployment", "depends_on", "", |d| d.spec.depends_on.is_empty()),
-    ("Dependency", "deployment", "depends_on: [{deployment: db}]", |d| d.spec.depends_on == [DependencySpec { deployment: "db".into(), condition: Prerequisite::Completed }]),
+    ("Dependency", "deployment", "depends_on: [{deployment: db}]", |d| d.spec.depends_on == [DependencySpec { deployment: "db".into(), condition: Prerequisite::Completed, restart: false }]),
     ("Dependency", "condition", "depends_on: [{deployment: db, condition: running}]", |d| d.spec.depends_on[0].condition == Prerequisite::Running),
     ("Deployment", "on_node_loss", "", |d| d.spec.on_node_loss == OnNodeLoss::Reschedule),
     ("Deployment", "on_node_loss", "kind: job", |d| d.spec.on_node_loss == OnNodeLoss::Fail),

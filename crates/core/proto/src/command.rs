@@ -44,7 +44,7 @@ oneof! {
         values {
             Bootstrap, CreateUser, UpdateUser, CreateToken, CreateJoinToken, EnrolNode, EnrolMember, UpdateNode, CreateVolume,
             Audited, BeginGeneration, ConfirmCa, Hook, Rebalance, Reseal, RestartDeployment, RollbackDeployment, RotateCa, RotateDataKey, RotateToken, StepCa,
-            RerunFailed, RunSchedule, Ingress, LoseRuntime, Host, Transfer, Backup, Image, Plain, Release, Trust,
+            RerunFailed, RestartAfterJobs, RunSchedule, Ingress, LoseRuntime, Host, Transfer, Backup, Image, Plain, Release, Trust,
             Problems,
         }
         records {

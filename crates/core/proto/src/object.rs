@@ -30,7 +30,7 @@ message! {
     ScheduleProgress => ScheduleProgress { handled_until, suspended }
     Run => Run { schedule, scheduled_at, manual, exclusive, replaced }
     Canary => Canary { ready_at, promoted_at, switched }
-    PreviousVersion => Previous { spec, registry_password, volume_origin, image_digest, configs, untested, secrets }
+    PreviousVersion => Previous { spec, registry_password, volume_origin, image_digest, configs, untested, secrets, completed }
     Scale => Scale { replicas, at }
     RegistryPassword => RegistryPassword { sealed, key, digest }
     FormatRow => ClusterLevel { format }
@@ -103,7 +103,7 @@ oneof! {
 enumeration! {
     DeploymentStatus => DeploymentStatus {
         Pending, Creating, Running, Completed, Failed, Deleted, CrashLoopBackOff, ImagePullBackOff, CreateContainerError,
-        NetworkError, ConfigError, FileSystemError, InsufficientResources, Error,
+        NetworkError, ConfigError, FileSystemError, InsufficientResources, Error, Restarting,
     }
     Condition => Condition { NodeUnreachable, NotPlaced, BackingOff, Unhealthy, NotReady, RollingOut, Waiting }
     RolloutPhase => RolloutPhase { Progressing, Completed, Failed }

@@ -10,15 +10,17 @@ message! {
     HistoryKey => HistoryKey { namespace, name, number }
     Release => Release {
         namespace, name, number, status, message, author, note, on_failure, rollback_to, prune, members, configs, deadline,
-        created_at, progress_at, ended_at, version, secrets, files, watch, failed_member,
+        created_at, progress_at, ended_at, version, secrets, files, watch, failed_member, spared,
     }
-    ReleaseMember => ReleaseMember { spec, registry_password, deployment, image_digest, finished, replicas_before }
+    ReleaseMember => ReleaseMember { spec, registry_password, deployment, image_digest, finished, replicas_before, completed }
     ConfigVersion => ConfigVersion { number, config }
-    Membership => Membership { release, configs, skipped_dependencies, runs_to_end, waited_until, secrets, folder_nodes, moves_data }
+    Membership => Membership {
+        release, configs, skipped_dependencies, runs_to_end, waited_until, secrets, folder_nodes, moves_data, data, is_scaled,
+    }
     ReleaseTarget => ReleaseTarget { namespace, name, if_release }
     ApplyRelease => ApplyRelease {
         target, on_failure, author, note, prune, namespaces, configs, deployments, force, rollout_deadline, secrets, files, watch,
-        partial,
+        partial, spared,
     }
     RollbackRelease => RollbackRelease { target, to, author, note, prune, id_seed, rollout_deadline }
     AbortRelease => AbortRelease { target, author, id_seed }

@@ -45,7 +45,7 @@ message! {
     Resources => Resources { limits, requests }
     ResourceAmounts => ResourceAmounts { cpu, memory }
     CheckSpec => HealthCheck {
-        kind, interval, timeout, threshold, on_failure, readiness, min_healthy_time, start_period, start_interval,
+        kind, interval, timeout, threshold, on_failure, readiness, min_healthy_time, start_period, start_interval, implicit_readiness,
     }
     ImageConfig => ImageConfig { image_pull_policy, server, username, use_host_auth, image_pull_secret, user }
     UserConfig => UserConfig { id, group, privileged }
@@ -53,7 +53,7 @@ message! {
     Placement => Placement { nodes, constraints, spread, max_per_node }
     Constraint => Constraint { label, value, equal }
     RestartPolicy => RestartPolicy { max, backoff, max_backoff }
-    DependencySpec => Dependency { deployment, condition }
+    DependencySpec => Dependency { deployment, condition, restart }
 }
 
 /// A repeated field cannot tell an empty list from an absent one.

@@ -14,6 +14,7 @@ mod dns_zones;
 mod empty_start;
 mod every_node;
 mod failed_starts;
+mod finished_work;
 mod host_names;
 mod hosts;
 mod images;
@@ -146,7 +147,8 @@ impl<'a> Tx<'a> {
             Command::Bootstrap(bootstrap) => self.bootstrap(bootstrap),
             Command::Apply { .. } | Command::PutSecret { .. } | Command::PutConfig { .. } => self.store_objects(command),
             Command::Release(command) => self.apply_release_command(command),
-            Command::RestartDeployment(replacement) => self.restart_member(replacement, Self::restart_deployment),
+            Command::RestartDeployment(replacement) => self.restart_with_dependents(replacement),
+            Command::RestartAfterJobs(replacement) => self.restart_after_jobs(replacement),
             Command::RollbackDeployment(replacement) => self.rollback_member(replacement),
             Command::ScaleDeployment { id, replicas } => self.scale_deployment(*id, *replicas),
             Command::PromoteDeployment { id } => self.promote_deployment(*id),

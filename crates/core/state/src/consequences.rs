@@ -7,6 +7,7 @@ mod access;
 mod availability;
 mod data;
 mod hosts;
+mod jobs;
 mod protection;
 mod succession;
 mod writers;
@@ -24,6 +25,7 @@ pub fn consequences(before: &State, after: &State) -> Vec<Consequence> {
     found.extend(data::of_homes(before, after));
     found.extend(data::of_volumes(before, after));
     found.extend(data::of_transfers(before, after));
+    found.extend(jobs::of_kept_results(before, after));
     found.extend(protection::of_releases(before, after));
     found.extend(protection::of_targets(before, after));
     found.extend(hosts::of_nodes(before, after));

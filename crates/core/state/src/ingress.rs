@@ -22,7 +22,7 @@ use ring_types::ingress::{IngressSettings, RouteKey};
 pub use certificate::{AcmeAccount, Certificate, CertificateFailure, CertificateOrder, IssuedCertificate};
 pub use command::IngressCommand;
 pub use declared::routed_ports;
-pub(crate) use declared::routes_of;
+pub use declared::routes_of;
 pub(crate) use dns_zones::needs_zone;
 pub use dns_zones::{DnsChallenge, ZoneProblem};
 pub(crate) use index::RouteIndex;

@@ -45,7 +45,7 @@ pub use data::volume::{CreateVolume, RegistryPassword, Volume};
 pub use data::volume_users::VolumeUser;
 pub use ingress::{
     AcmeAccount, Certificate, CertificateFailure, CertificateOrder, DnsChallenge, IngressCommand, IngressSnapshot,
-    IssuedCertificate, ListedRoute, TlsHost, ZoneProblem, routed_ports,
+    IssuedCertificate, ListedRoute, TlsHost, ZoneProblem, routed_ports, routes_of,
 };
 pub use network::NetworkSnapshot;
 pub use object::{
@@ -81,6 +81,7 @@ pub use update::switchover::may_start;
 pub use workloads::attempt_outcome::AttemptOutcome;
 pub use workloads::dependencies::dependency_cycle;
 pub use workloads::image::{ImageCommand, ImageKey, ImageUse, PushImage, StoredImage};
+pub use workloads::job_data::DataIdentities;
 pub use workloads::parallel::IndexProgress;
 pub use workloads::retention::KeptFor;
 pub use workloads::scale::Scale;

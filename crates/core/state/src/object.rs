@@ -113,7 +113,7 @@ pub struct Deployment {
     pub rollout: Option<Rollout>,
     /// The previous version, for a rollback.
     pub previous: Option<Arc<PreviousVersion>>,
-    /// The dependencies and the concurrency group have allowed the first instance. They are not checked again.
+    /// The dependencies and the concurrency group have allowed the first instance. They count again when a user starts a worker.
     pub released: bool,
     /// The number of instances that autoscaling has chosen, or that `replicas: all` needs.
     pub scale: Option<Scale>,
@@ -244,9 +244,9 @@ impl Instance {
         has_failed.then(|| self.obstacle.unwrap_or_default())
     }
 
-    /// The instance runs and has passed its readiness checks.
+    /// The instance runs and has passed the checks that hold its requests back.
     pub fn is_ready(&self, spec: &Specification) -> bool {
-        self.state == InstanceState::Running && !self.process_ended && (!spec.is_gated() || self.ready_at.is_some())
+        self.state == InstanceState::Running && !self.process_ended && (!spec.waits_for_checks() || self.ready_at.is_some())
     }
 
     /// The instance counts in the usage of its node. An instance on a lost node counts too, since it may still run and use

@@ -123,7 +123,7 @@ fn the_leader_records_the_start_time_once() {
 }
 
 fn on(spec: Specification, names: &[&str]) -> Specification {
-    let one = |name: &&str| DependencySpec { deployment: (*name).to_owned(), condition: Prerequisite::Completed };
+    let one = |name: &&str| DependencySpec { deployment: (*name).to_owned(), condition: Prerequisite::Completed, restart: false };
     Specification { depends_on: names.iter().map(one).collect(), ..spec }
 }
 

@@ -77,6 +77,7 @@ fn web(namespace: &str, label: &str, routes: Vec<RouteDefinition>) -> Specificat
         min_healthy_time: Span::ZERO,
         start_period: Span::ZERO,
         start_interval: None,
+        implicit_readiness: false,
     };
     Specification { namespace: name(namespace), routes, health_checks: vec![check], ..worker(label, 1) }
 }

@@ -97,6 +97,7 @@ impl World {
             rollout_deadline: None,
             secrets: Vec::new(),
             files: Vec::new(),
+            spared: Vec::new(),
             watch: Span::ZERO,
             partial: false,
         }

@@ -163,6 +163,7 @@ fn checked(replicas: u32, image: &str) -> ring_types::Specification {
         min_healthy_time: ring_types::Span::ZERO,
         start_period: ring_types::Span::ZERO,
         start_interval: None,
+        implicit_readiness: false,
     }];
     spec
 }

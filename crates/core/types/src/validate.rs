@@ -341,7 +341,7 @@ mod tests {
 
     #[test]
     fn self_and_duplicate_dependencies_are_rejected() {
-        let on = |name: &str| DependencySpec { deployment: name.to_owned(), condition: Prerequisite::Completed };
+        let on = |name: &str| DependencySpec { deployment: name.to_owned(), condition: Prerequisite::Completed, restart: false };
         let spec = Specification { depends_on: vec![on("web"), on("db"), on("db")], ..spec() };
         assert_eq!(codes(&spec), ["deployment.depends_on.cycle", "deployment.depends_on.duplicate"]);
     }

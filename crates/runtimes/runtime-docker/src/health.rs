@@ -119,6 +119,7 @@ mod tests {
             min_healthy_time: Span::seconds(10),
             start_period: Span::seconds(30),
             start_interval: None,
+            implicit_readiness: false,
         };
         let spec = Specification::new(name("shop"), name("api"), Kind::Worker, runtime, "app:1");
         Specification { health_checks: vec![check], ..spec }

@@ -312,6 +312,7 @@ fn checked(command: &str, interval: Span) -> Workload {
         min_healthy_time: Span::seconds(1),
         start_period: Span::seconds(300),
         start_interval: None,
+        implicit_readiness: false,
     }];
     job
 }

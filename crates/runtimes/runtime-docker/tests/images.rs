@@ -119,6 +119,7 @@ async fn either_the_agent_or_the_engine_runs_the_check_of_the_image(daemon: &Dae
         min_healthy_time: Span::ZERO,
         start_period: Span::ZERO,
         start_interval: None,
+        implicit_readiness: false,
     };
     let with_check = || stored(&Arc::new(image("two")), &[]);
     for (mut job, min_healthy_time, threshold, of_engine) in [

@@ -42,6 +42,7 @@ async fn native_probe(runtime: &dyn Runtime, script: &str) {
         min_healthy_time: Span::seconds(1),
         start_period: Span::ZERO,
         start_interval: None,
+        implicit_readiness: false,
     }];
     launch(runtime, &worker).await;
     let deadline = Instant::now() + Duration::from_mins(2);

@@ -96,9 +96,6 @@ export function Overview({ row, details, versions }: { row: Row; details: Api["D
           subject.kind === "route" ? routes.includes(subject.name) : kind === "worker_crashes" && subject.name === row.name
         }
       />
-      {details.warnings?.map((text) => (
-        <Notice key={text} tone="warn" title={`Check ${row.name}`} text={text} />
-      ))}
       {row.is_schedule ? (
         <Card title="Schedule">
           <Schedule row={row} />

@@ -46,6 +46,7 @@ impl Cell {
             }
             "pending"
             | "creating"
+            | "restarting"
             | "joining"
             | "deleted"
             | "unreachable"

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ring_api::model::{Canary, Deployment, DeploymentEvent, HealthCheckResult, Warnings};
+use ring_api::model::{Canary, Deployment, DeploymentEvent, HealthCheckResult};
 use ring_types::{Condition, DeploymentStatus, Kind, Reason};
 use serde::Serialize;
 use serde_json::Value;
@@ -38,8 +38,7 @@ impl View for DeploymentView {
         if format.is_for_programs() {
             return ObjectView(self).render(format, terminal);
         }
-        // The warnings go to standard error.
-        let deployment = &Deployment { manifest: None, previous: None, warnings: Warnings::default(), ..self.deployment.clone() };
+        let deployment = &Deployment { manifest: None, previous: None, ..self.deployment.clone() };
         let (canary, further) = (self.canary.as_ref().map(canary_summary), only_in_manifest(&self.deployment));
         let text = ObjectView(ForPeople { deployment, canary, further }).render(format, terminal)?;
         // Only the id and two times precede the status.
@@ -149,7 +148,7 @@ pub(super) fn replicas(deployment: &Deployment) -> String {
         return format!("{}/{} done", indexes.completed, indexes.total());
     }
     let has_ended = match deployment.kind {
-        Kind::Job => !is_live(deployment.status),
+        Kind::Job => !deployment.status.is_active(),
         Kind::Worker => matches!(deployment.status, DeploymentStatus::Completed | DeploymentStatus::Failed),
     };
     let exit = deployment.exit_status.as_ref().filter(|_| has_ended);
@@ -158,10 +157,6 @@ pub(super) fn replicas(deployment: &Deployment) -> String {
         Some(None) => "exit ?".to_owned(),
         None => format!("{}/{}", deployment.ready_replicas, deployment.desired_replicas),
     }
-}
-
-const fn is_live(status: DeploymentStatus) -> bool {
-    matches!(status, DeploymentStatus::Pending | DeploymentStatus::Creating | DeploymentStatus::Running)
 }
 
 pub(super) fn status(deployment: &Deployment) -> Cell {

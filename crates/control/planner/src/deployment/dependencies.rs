@@ -1,4 +1,4 @@
-//! Checks the dependencies of a deployment before its first instance starts.
+//! Checks the dependencies of a deployment before each start that a user causes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -45,7 +45,7 @@ impl UnmetDependency {
     }
 }
 
-/// Returns the most severe unfulfilled dependency. Dependencies do not matter after the first start, so a worker keeps running
+/// Returns the most severe unfulfilled dependency. Dependencies do not matter after the start, so a worker keeps running
 /// when its database stops.
 pub(crate) fn find_unmet(state: &State, deployment: &Deployment) -> Option<UnmetDependency> {
     if deployment.released {
@@ -99,7 +99,13 @@ fn awaits_end(dependent: &Deployment, worker: &Deployment) -> bool {
 }
 
 fn awaits(dependent: &Deployment, worker: &Deployment, condition: Prerequisite) -> bool {
-    dependent.spec.depends_on.iter().any(|one| one.deployment == worker.spec.name.as_str() && one.condition == condition)
+    let mut named = dependent.spec.depends_on.iter().filter(|one| one.deployment == worker.spec.name.as_str());
+    named.any(|one| required_condition(one, worker) == condition)
+}
+
+/// A restart for a dependency has no use while instances of its old version still accept connections.
+fn required_condition(dependency: &DependencySpec, found: &Deployment) -> Prerequisite {
+    if dependency.restart && found.is_rolling_out() { Prerequisite::Deployed } else { dependency.condition }
 }
 
 /// Returns true while a worker runs without a crash, and until its status shows the completion.
@@ -121,8 +127,12 @@ fn check_dependency(state: &State, dependent: &Deployment, dependency: &Dependen
     let is_failed_update = |d: &&Arc<Deployment>| d.parent == Some(found.id) && d.has_failed_rollout() && !d.deleting;
     let failed_update = state.deployments_named(namespace, &found.spec.name).find(is_failed_update);
     let found = failed_update.filter(|_| dependency.condition == Prerequisite::Deployed).unwrap_or(found);
-    if is_met(state, found, dependency.condition) {
+    let condition = required_condition(dependency, found);
+    if is_met(state, found, condition) {
         return None;
+    }
+    if found.stopped && found.spec.kind == Kind::Worker && condition != Prerequisite::Deployed {
+        return Some(UnmetDependency::Blocked(messages::dependency_stopped(&found.spec)));
     }
     if found.spec.kind == Kind::Worker
         && found.spec.restart_on == RestartOn::Always
@@ -145,7 +155,7 @@ fn check_dependency(state: &State, dependent: &Deployment, dependency: &Dependen
         too_large || (found.spec.kind == Kind::Job && found.exit.as_ref().is_some_and(ExitStatus::may_be_corrected));
     let has_failed = found.is_in_phase(Phase::Failed);
     let is_unpromoted = found.verdict().cause == Some(Cause::Promotion);
-    Some(match dependency.condition {
+    Some(match condition {
         condition if is_finished && may_recover => UnmetDependency::Blocked(messages::dependency_failed(found, condition)),
         condition if is_finished => UnmetDependency::Failed(messages::dependency_failed(found, condition)),
         _ if stuck && has_failed => UnmetDependency::Failed(messages::dependency_blocked(found)),

@@ -11,6 +11,7 @@ use crate::messages;
 /// The versions that have to run on one node.
 pub(crate) struct Group<'a> {
     state: &'a State,
+    /// The subject of its rules, for users.
     name: String,
     members: Vec<&'a Deployment>,
     /// The instances that may run.
@@ -20,8 +21,15 @@ pub(crate) struct Group<'a> {
 impl<'a> Group<'a> {
     pub(crate) fn of(state: &'a State, deployment: &Deployment) -> Option<Self> {
         let members = state.placed_together(state.deployment(deployment.id)?);
-        let name = members.iter().find_map(|member| member.spec.node_group.as_ref())?.to_string();
-        Some(Self { state, name, instances: state.group_instances(&members), members })
+        let name = members.iter().find_map(|member| member.spec.node_group.as_ref())?;
+        Some(Self { state, name: format!("placement group '{name}'"), instances: state.group_instances(&members), members })
+    }
+
+    /// The deployments that the first instance ties to its node, because they mount one of its new volumes.
+    pub(super) fn of_new_volumes(state: &'a State, deployment: &Deployment) -> Option<Self> {
+        let members = state.sharing_new_volumes(state.deployment(deployment.id)?);
+        let volume = state.local_volumes(members.first()?).find(|volume| volume.node.is_none())?;
+        Some(Self { state, name: format!("volume '{}'", volume.name), instances: Vec::new(), members })
     }
 
     /// Returns the node with the data, and the member that has it.

@@ -32,9 +32,12 @@ impl<'a> Placer<'a> {
     fn find_home(&mut self, deployment: &Deployment, slot: u32) -> Option<Result<Home, NoFeasibleNode>> {
         let (state, spec) = (self.state, &deployment.spec);
         let data = state.data_node(deployment, slot);
+        // The first instance of a plan has searched for all of them, and the filter keeps the others with its volumes.
+        let is_free = data.is_none() && !state.local_volumes(deployment).any(|volume| self.volumes.contains_key(&volume.id));
+        let of_volumes = || is_free.then(|| Group::of_new_volumes(state, deployment)).flatten();
         // A deployment that only shares a volume with a group follows it until that volume has a node.
         if (spec.node_group.is_some() || data.is_none())
-            && let Some(group) = Group::of(state, deployment)
+            && let Some(group) = Group::of(state, deployment).or_else(of_volumes)
         {
             let home = |(node, reason), placer: &Self| Home {
                 node,

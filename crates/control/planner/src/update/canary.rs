@@ -57,6 +57,16 @@ pub fn judge(state: &State, child: &Deployment, observation: &Observation, now: 
         .filter(|_| state.serving_count(child) >= child.phase_replicas())
 }
 
+/// The same rule for the watch of a release. It has no least number of requests, because a small site does not reach that in a
+/// minute. It needs several errors instead, because a rollback must not follow from one unlucky request.
+pub(super) fn has_too_many_errors(compared: Comparison, limit: ErrorRate, is_last_check: bool) -> bool {
+    const FEWEST_ERRORS: u64 = 3;
+    if !is_last_check {
+        return is_worse(compared, limit, MARGIN);
+    }
+    is_worse(compared, limit, FINAL_MARGIN) || (compared.canary.errors >= FEWEST_ERRORS && fails_half_of_few(compared, limit))
+}
+
 /// Returns true if the lower bound of the difference between both shares of errors is above the limit. The bound is that of the
 /// Wald interval for two proportions.
 fn is_worse(Comparison { canary, previous }: Comparison, limit: ErrorRate, margin: f64) -> bool {

@@ -9,10 +9,10 @@ pub(crate) mod capacity;
 pub(crate) mod evidence;
 pub(crate) mod handover;
 mod hold;
-pub(crate) mod outdated;
 pub(crate) mod pairs;
 pub(crate) mod release;
 mod side_by_side;
+pub(crate) mod watch;
 
 use std::collections::BTreeSet;
 
@@ -388,8 +388,7 @@ impl RolloutEnd {
 
     pub(crate) fn overdue(state: &State, deployment: &Deployment, progress: RolloutProgress) -> Self {
         let deadline = deployment.rollout_deadline();
-        let active =
-            matches!(deployment.status, DeploymentStatus::Pending | DeploymentStatus::Creating | DeploymentStatus::Running);
+        let active = deployment.status.is_active();
         let detail = (!active || deployment.reason != Some(Reason::RollingOut)).then_some(deployment.message.as_str());
         let old = messages::old_version(state, deployment);
         let message =

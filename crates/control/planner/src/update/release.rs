@@ -1,12 +1,11 @@
-//! Decides which members of a release have finished, and when a release has failed, also in the time after its success.
+//! Decides which members of a release have finished, and when a release has failed.
 
 use std::sync::Arc;
 
 use ring_state::{Cause, Deployment, EndRelease, Phase, Release, ReleaseCommand, ReleaseMember, State};
-use ring_types::{
-    Condition, DeploymentId, DeploymentStatus, InstanceState, Kind, Name, ReleaseStatus, Span, Specification, Timestamp,
-};
+use ring_types::{DeploymentId, DeploymentStatus, InstanceState, Kind, Name, ReleaseStatus, Span, Timestamp};
 
+use super::watch::{failed_under_watch, watch_release};
 use crate::deployment::dependencies;
 use crate::{IdSource, PlanTime};
 
@@ -30,7 +29,7 @@ pub fn plan_releases(state: &State, when: PlanTime, ids: &mut dyn IdSource) -> V
 }
 
 /// The command for a failure, which may start the rollback.
-fn fail(release: &Release, (member, message): (&Name, String), ids: &mut dyn IdSource) -> ReleaseCommand {
+pub(super) fn fail(release: &Release, (member, message): (&Name, String), ids: &mut dyn IdSource) -> ReleaseCommand {
     let member = Some(member.clone());
     let id_seed = Some(ids.deployment());
     ReleaseCommand::End(EndRelease {
@@ -41,45 +40,6 @@ fn fail(release: &Release, (member, message): (&Name, String), ids: &mut dyn IdS
         member,
         accepts_losses: false,
     })
-}
-
-fn watch_release(state: &State, release: &Release, when: PlanTime, ids: &mut dyn IdSource) -> Option<ReleaseCommand> {
-    let succeeded_at = release.ended_at.filter(|_| release.watched_until().is_some_and(|until| when.now < until))?;
-    state.newest_release(&release.namespace, &release.name).filter(|newest| newest.number == release.number)?;
-    let failed = failed_under_watch(state, release, succeeded_at)?;
-    let text = format!("worker '{}' failed within {} after the success", failed.spec.name, release.watch);
-    Some(fail(release, (&failed.spec.name, with_cause(text, failed)), ids))
-}
-
-/// A finished worker that has failed since then. Only new versions count, because a rollback changes no others.
-fn failed_under_watch<'s>(state: &'s State, release: &'s Release, since: Timestamp) -> Option<&'s Arc<Deployment>> {
-    let target = state.success_before(release).filter(|_| release.watch > Span::ZERO)?;
-    let is_new = |one: &ReleaseMember| target.member(&one.spec.name).is_none_or(|old| old.deployment != one.deployment);
-    let mut watched = release.members.iter().filter(|one| one.finished && one.spec.kind == Kind::Worker && is_new(one));
-    watched.find_map(|member| {
-        // A restart gives the member another id. Any other version is the decision of a user, which a rollback would undo.
-        let is_member = |one: &Deployment| {
-            Some(one.id) == member.deployment
-                || Specification { replicas: member.spec.replicas, ..Specification::clone(&one.spec) }
-                    .is_same_apart_from_origins(&member.spec)
-        };
-        state.deployment_named(&release.namespace, &member.spec.name).filter(|current| is_member(current))?;
-        let mut versions = state.deployments_named(&release.namespace, &member.spec.name);
-        versions.find(|one| !one.deleting && is_member(one) && has_failed_since(state, one, since))
-    })
-}
-
-fn has_failed_since(state: &State, worker: &Deployment, since: Timestamp) -> bool {
-    let verdict = worker.verdict();
-    // The cause stays `crashing` for each later start, if the worker has crashed once before its success.
-    let has_restarted = || state.instances_of(worker.id).any(|one| one.restarts > 0 && one.created_at > since);
-    match verdict.cause {
-        Some(Cause::Crashing) => {
-            verdict.phase == Phase::Failed || worker.conditions.contains(&Condition::BackingOff) || has_restarted()
-        }
-        Some(Cause::Unhealthy | Cause::Exited) => true,
-        _ => false,
-    }
 }
 
 fn plan_release(state: &State, release: &Release, when: PlanTime, ids: &mut dyn IdSource) -> Option<ReleaseCommand> {
@@ -204,6 +164,6 @@ fn last_run(state: &State, job: &Deployment, now: Timestamp) -> Option<Timestamp
     ends.max()
 }
 
-fn with_cause(text: String, deployment: &Deployment) -> String {
+pub(super) fn with_cause(text: String, deployment: &Deployment) -> String {
     if deployment.message.is_empty() { text } else { format!("{text}: {}", deployment.message) }
 }

@@ -82,7 +82,7 @@ pub(super) fn with_rollout(
     } else if planner.is_observed() || (deployment.has_standby_parent() && progress.ready >= deployment.desired_replicas()) {
         derived.finding.get_or_insert(Finding::progressing(Cause::Updating));
     }
-    let active = matches!(derived.status, DeploymentStatus::Pending | DeploymentStatus::Creating | DeploymentStatus::Running);
+    let active = derived.status.is_active();
     if active && derived.message.is_empty() {
         derived.reason = Some(reason);
         derived.message = message;
@@ -121,9 +121,10 @@ fn base_status(planner: &DeploymentPlanner<'_, '_>, findings: &Findings, noted: 
         .unwrap_or_else(|| progress_status(planner, findings, noted, &slots))
 }
 
-/// Returns the exit status of the first slot that has failed with `restart.on: never`.
+/// Returns the exit status of the first slot that has ended for good without a completion.
 pub(super) fn failed_exit<'a>(planner: &DeploymentPlanner<'a, '_>) -> Option<&'a ExitStatus> {
-    planner.views.iter().filter(|view| view.finished).filter_map(InstanceView::exit).find(|exit| !exit.success())
+    let is_server = planner.deployment.spec.is_server();
+    planner.views.iter().filter(|view| view.finished).filter_map(InstanceView::exit).find(|exit| is_server || !exit.success())
 }
 
 /// Returns the status if all slots have completed, or if one has failed and does not restart.
@@ -138,7 +139,11 @@ fn finished(planner: &DeploymentPlanner<'_, '_>, findings: &Findings, slots: &[S
     };
     let status = if is_over { DeploymentStatus::Failed } else { current_status(planner, findings, slots) };
     let interruption = planner.views.iter().find(|view| view.exit() == Some(exit)).and_then(InstanceView::interruption);
-    let message = messages::not_restarted(&messages::describe_interrupted(&exit.outcome, interruption));
+    let message = if exit.success() {
+        messages::server_has_ended()
+    } else {
+        messages::not_restarted(&messages::describe_interrupted(&exit.outcome, interruption))
+    };
     let derived =
         DerivedStatus::with_reason(status, Reason::of_exit(&exit.outcome), message).with_finding(Finding::failed(Cause::Exited));
     Some(DerivedStatus { exit: is_over.then(|| exit.clone()), ..derived })
@@ -162,6 +167,8 @@ fn current_status(planner: &DeploymentPlanner<'_, '_>, findings: &Findings, slot
     let in_use = slots.iter().any(|slot| slot.state != SlotState::Free || slot.stopping);
     if findings.alive || planner.deployment.desired_replicas() == 0 {
         DeploymentStatus::Running
+    } else if slots.iter().filter_map(|slot| slot.ended).any(|index| crash(planner, &planner.views[index]).is_some()) {
+        DeploymentStatus::Restarting
     } else if in_use {
         DeploymentStatus::Creating
     } else {

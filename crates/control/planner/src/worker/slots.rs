@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use ring_types::{ExitStatus, Goal, InstanceState, StopCause};
+use ring_types::{Goal, InstanceState, StopCause};
 
 use crate::deployment::view::{self, InstanceView};
 use crate::deployment::{DeploymentPlanner, NewInstance};
@@ -135,7 +135,11 @@ fn removal_rank(planner: &DeploymentPlanner<'_, '_>, slot: &Slot) -> u8 {
             1 + u8::from(runs) + u8::from(runs && ready)
         }
         // A drain can have started a replacement before the exit, and that one must not repeat the work.
-        SlotState::Finished(index) if planner.views[index].exit().is_some_and(ExitStatus::success) => 4,
+        SlotState::Finished(index)
+            if planner.views[index].record.is_some_and(|one| one.completes_slot(&planner.deployment.spec)) =>
+        {
+            4
+        }
         SlotState::Finished(_) | SlotState::Ended | SlotState::Stopped(_) | SlotState::Free => 0,
     }
 }

@@ -14,7 +14,7 @@ fn seed(restart_on: RestartOn, replicas: u32) -> Specification {
 }
 
 pub(crate) fn after(dependency: &str, condition: Prerequisite, spec: Specification) -> Specification {
-    Specification { depends_on: vec![DependencySpec { deployment: dependency.to_owned(), condition }], ..spec }
+    Specification { depends_on: vec![DependencySpec { deployment: dependency.to_owned(), condition, restart: false }], ..spec }
 }
 
 fn ended(spec: Specification, outcome: ExitOutcome) -> World {

@@ -38,7 +38,7 @@ fn jobs_start_in_order_within_the_lowest_limit() {
 
 #[test]
 fn a_job_does_not_block_its_own_dependency() {
-    let depends_on = vec![DependencySpec { deployment: "b".into(), condition: Prerequisite::Completed }];
+    let depends_on = vec![DependencySpec { deployment: "b".into(), condition: Prerequisite::Completed, restart: false }];
     assert_eq!(rounds([Specification { depends_on, ..grouped("a", 1) }, grouped("b", 1), grouped("c", 1)]), ["b", "a", "c"]);
 }
 

@@ -12,7 +12,7 @@ use crate::rollouts::create_ready;
 use crate::world::{World, creates, gated, job, worker};
 
 fn after(spec: Specification, name: &str, condition: Prerequisite) -> Specification {
-    Specification { depends_on: vec![DependencySpec { deployment: name.to_owned(), condition }], ..spec }
+    Specification { depends_on: vec![DependencySpec { deployment: name.to_owned(), condition, restart: false }], ..spec }
 }
 
 fn completed(spec: Specification, name: &str) -> Specification {
@@ -119,6 +119,7 @@ fn a_running_dependency_must_pass_its_readiness_check() {
         min_healthy_time: Span::ZERO,
         start_period: Span::ZERO,
         start_interval: None,
+        implicit_readiness: false,
     };
     let db = world.create(Specification { health_checks: vec![gate], ..worker("db", 1) });
     let api = world.create(runs(worker("api", 1), "db"));

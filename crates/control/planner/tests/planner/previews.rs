@@ -66,7 +66,11 @@ fn a_rolling_update_reuses_the_capacity_of_its_parent() {
 fn a_preview_shows_blockers_and_placement() {
     let mut world = World::with_nodes(1);
     let mut spec = job("j");
-    spec.depends_on = vec![ring_types::DependencySpec { deployment: "db".into(), condition: ring_types::Prerequisite::Running }];
+    spec.depends_on = vec![ring_types::DependencySpec {
+        deployment: "db".into(),
+        condition: ring_types::Prerequisite::Running,
+        restart: false,
+    }];
     let id = world.create(spec);
     let preview = one(&world, id);
     assert!(preview.waits_for.as_deref().unwrap().contains("'db'"), "{preview:?}");
@@ -90,7 +94,7 @@ fn only_a_fixed_image_is_fetched_while_a_dependency_runs() {
         let mut spec = gated(name, 2, &image);
         spec.config.image_pull_policy = ring_types::PullPolicy::IfNotPresent;
         let condition = ring_types::Prerequisite::Completed;
-        spec.depends_on = vec![ring_types::DependencySpec { deployment: "migrate".into(), condition }];
+        spec.depends_on = vec![ring_types::DependencySpec { deployment: "migrate".into(), condition, restart: false }];
         let id = world.create(spec);
         world.settle();
         assert_eq!(is_time_to_fetch(&world.state, &world.deployment(id)), expected, "{name}");

@@ -96,7 +96,7 @@ fn try_again(spec: Specification, (retries, timeout, loss): (u8, u8, u8)) -> Spe
 }
 
 fn dependency(name: u8) -> DependencySpec {
-    DependencySpec { deployment: format!("d{name}"), condition: Prerequisite::Running }
+    DependencySpec { deployment: format!("d{name}"), condition: Prerequisite::Running, restart: false }
 }
 
 pub(crate) fn apply_step(world: &mut World, step: &Step) {

@@ -1,13 +1,15 @@
 //! Tests that each release ends, and succeeds only when its members work.
 
+mod finished_work;
 mod overlaps;
 mod projects;
 mod secrets;
+mod starts;
 mod watch;
 
 use std::sync::Arc;
 
-use ring_planner::{IdSource, PlanTime, outdated_workers, plan_releases};
+use ring_planner::{IdSource, PlanTime, plan_releases};
 use ring_state::{
     AbortRelease, ApplyConfig, ApplyDeployment, ApplyRelease, Command, Release, ReleaseCommand, ReleaseTarget, Reply,
     RollbackRelease,
@@ -46,7 +48,7 @@ pub(crate) fn migrate(image: &str) -> Specification {
 }
 
 pub(crate) fn after_migration(spec: Specification) -> Specification {
-    let dependency = DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed };
+    let dependency = DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed, restart: false };
     Specification { depends_on: vec![dependency], ..spec }
 }
 
@@ -87,6 +89,7 @@ fn manifest(world: &mut World, specs: &[Specification]) -> ApplyRelease {
         rollout_deadline: Some(DEADLINE),
         secrets: Vec::new(),
         files: Vec::new(),
+        spared: Vec::new(),
         watch: Span::ZERO,
         partial: false,
     }
@@ -331,11 +334,13 @@ fn on_change_restarts_a_member_only_for_a_change_outside_the_release() {
         let (id, binary, labels) = (ConfigId(Uuid::from_u128(1)), Default::default(), Default::default());
         vec![ApplyConfig { id, namespace: name("ns"), name: name("site"), data, binary, labels, private: Vec::new() }]
     };
+    let mut versions = Vec::new();
     for other in ["a", "b"] {
         release_with(&mut world, Keep, std::slice::from_ref(&web), site("1", other));
         run(&mut world, 10);
-        assert_eq!(outdated_workers(&world.state), []);
+        versions.push(current(&world, "web"));
     }
+    assert_eq!(versions[0], versions[1]);
     let (namespaces, deployments) = (Vec::new(), Vec::new());
     world.apply(Command::Apply {
         namespaces,
@@ -345,7 +350,7 @@ fn on_change_restarts_a_member_only_for_a_change_outside_the_release() {
         rollout_deadline: None,
         secrets: Vec::new(),
     });
-    assert_eq!(outdated_workers(&world.state), [current(&world, "web")]);
+    assert_ne!(current(&world, "web"), versions[0]);
 }
 
 #[test]

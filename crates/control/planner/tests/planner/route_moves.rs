@@ -137,7 +137,7 @@ fn two_workers_exchange_their_routes() {
 fn a_proxy_takes_the_route_of_the_worker_that_it_depends_on() {
     for app in [gated("app", 1, "1"), worker("app", 1)] {
         let mut world = cluster(&[routed(app.clone(), "/")]);
-        let depends_on = vec![DependencySpec { deployment: "app".into(), condition: Prerequisite::Running }];
+        let depends_on = vec![DependencySpec { deployment: "app".into(), condition: Prerequisite::Running, restart: false }];
         apply(&mut world, &[app, routed(Specification { depends_on, ..gated("proxy", 1, "1") }, "/")]);
         assert_eq!(watch(&mut world, 30, 1), ["proxy"]);
         assert!(!is_updating(&world));
@@ -178,7 +178,7 @@ fn an_update_waits_for_the_secret_of_its_route() {
 #[test]
 fn a_route_cannot_move_to_a_worker_that_waits_for_the_end_of_the_update() {
     let mut world = cluster(&[routed(gated("app", 1, "1"), "/")]);
-    let depends_on = vec![DependencySpec { deployment: "app".to_owned(), condition: Prerequisite::Deployed }];
+    let depends_on = vec![DependencySpec { deployment: "app".to_owned(), condition: Prerequisite::Deployed, restart: false }];
     let proxy = Specification { depends_on, ..routed(gated("proxy", 1, "1"), "/") };
     let update = apply(&mut world, &[gated("app", 1, "2"), proxy])[0];
     assert_eq!(watch(&mut world, 5, 1), ["app"]);

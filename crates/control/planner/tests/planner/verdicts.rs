@@ -22,7 +22,7 @@ const fn progressing(cause: Cause) -> (Phase, Option<Cause>) {
 }
 
 fn after(spec: Specification, name: &str, condition: Prerequisite) -> Specification {
-    Specification { depends_on: vec![DependencySpec { deployment: name.to_owned(), condition }], ..spec }
+    Specification { depends_on: vec![DependencySpec { deployment: name.to_owned(), condition, restart: false }], ..spec }
 }
 
 fn started(world: &mut World, spec: Specification) -> DeploymentId {

@@ -60,6 +60,7 @@ pub(crate) fn check(readiness: bool, on_failure: CheckAction) -> CheckSpec {
         min_healthy_time: Span::seconds(5),
         start_period: Span::seconds(20),
         start_interval: None,
+        implicit_readiness: false,
     }
 }
 

@@ -21,7 +21,7 @@ use ring_state::{
     ApplyConfig, ApplyDeployment, ApplyRelease, Command, DeploymentChange, DeploymentOutcome, ReleaseCommand, Reply, State,
 };
 use ring_support::threads::compute;
-use ring_types::{ConfigId, DeploymentId, Kind, Name, Span, Specification, VolumeDriver, VolumeId};
+use ring_types::{ConfigId, DeploymentId, Name, Span, Specification, VolumeDriver, VolumeId};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -60,7 +60,7 @@ struct Flags<'a> {
     params(("force" = Option<bool>, Query),
         ("dry_run" = Option<bool>, Query,
             description = "Return the planned changes and placements without applying them"),
-        ("rerun" = Option<bool>, Query, description = "Run finished jobs again"),
+        ("rerun" = Option<bool>, Query, description = "Run finished jobs and completed workers again"),
         ("repeat" = Option<Vec<String>>, Query, description = "Labels of unchanged deployments that get new instances"),
         ("unset" = Option<Vec<String>>, Query,
             description = "`LABEL:FIELD` of each field that was made with an unset variable. A change of its value is a loss. \
@@ -69,6 +69,7 @@ struct Flags<'a> {
         ("note" = Option<String>, Query, description = "With a release: a text for its history"),
         ("prune" = Option<bool>, Query, description = "With a release: delete the deployments that left it, after its success"),
         ("partial" = Option<bool>, Query, description = "With a release: keep the members that the manifest lacks"),
+        ("spare" = Option<Vec<String>>, Query, description = "With a release: names outside the manifest that have not left it"),
         ("if_release" = Option<u64>, Query, description = "With a release: the required newest number, or 0 for no history"),
         ("idempotency-key" = Option<String>, Header)),
     responses((status = 200, body = ApplyAnswer), (status = 422, body = ring_api::problem::Problem)))]
@@ -141,7 +142,6 @@ async fn apply_deployments(
         let after = app.wait_applied(&done).await?;
         details.outdated = outdated::outdated(&manifest, &after);
         add_data_warnings(&mut details.deployments, &manifest, (&view.state, &after));
-        dependencies::add_build_warnings(&mut details.deployments, &after);
         details.release = released
             .map(|(target, outcome)| applied_release((&view.state, &after), (&target.namespace, &target.name), outcome))
             .map(hide_omitted);
@@ -152,20 +152,13 @@ async fn apply_deployments(
 /// Most requests need nothing from the new state, and do not wait until this control node has it.
 fn reply_needs_new_state(manifest: &Manifest, before: &State) -> bool {
     let mounts = |entry: &DeploymentEntry| !entry.spec.volumes.is_empty() || has_anonymous_volumes(before, &entry.spec);
-    let unblocks = |entry: &DeploymentEntry| !before.waiting_dependents(&entry.spec.namespace, &entry.spec.name).is_empty();
-    manifest.release.is_some()
-        || !manifest.configs.is_empty()
-        || manifest.deployments.iter().any(|one| mounts(one) || unblocks(one))
+    manifest.release.is_some() || !manifest.configs.is_empty() || manifest.deployments.iter().any(mounts)
 }
 
 fn add_data_warnings(applied: &mut [Applied], manifest: &Manifest, (before, after): (&State, &State)) {
     for (one, entry) in applied.iter_mut().zip(&manifest.deployments) {
         one.warnings.extend(after.deployment(one.id).into_iter().flat_map(|new| data_warnings::requested_risks(before, new)));
-        one.warnings.extend(volume_warnings::after_apply(
-            after,
-            &entry.spec,
-            manifest.deployments.iter().map(|other| &other.spec),
-        ));
+        one.warnings.extend(volume_warnings::after_apply(after, &entry.spec));
     }
 }
 
@@ -173,7 +166,7 @@ fn add_data_warnings(applied: &mut [Applied], manifest: &Manifest, (before, afte
 fn repeated_jobs(manifest: &Manifest, outcomes: &[DeploymentOutcome], before: &State) -> Vec<DeploymentId> {
     let repeats = |(entry, outcome): &(&DeploymentEntry, &DeploymentOutcome)| match outcome.outcome {
         DeploymentChange::Replaced(old) => {
-            before.deployment(old).is_some_and(|old| old.is_finished_job() && old.spec.is_same_apart_from_origins(&entry.spec))
+            before.deployment(old).is_some_and(|old| old.is_finished_work() && old.spec.is_same_apart_from_origins(&entry.spec))
         }
         _ => false,
     };
@@ -264,6 +257,7 @@ fn command(
         prune: release.prune,
         partial: release.partial,
         files: release.files.clone(),
+        spared: release.spared.clone(),
         watch: release.watch,
         namespaces,
         configs,
@@ -286,7 +280,7 @@ fn deployments(
         Ok(ApplyDeployment {
             registry_password: password.transpose()?,
             volumes: volumes(request, &entry.spec),
-            rerun: rerun && entry.spec.kind == Kind::Job,
+            rerun,
             repeat: repeat.contains(&entry.label),
             folder_nodes: foresight.folder_nodes[i].clone(),
             ..ApplyDeployment::new(DeploymentId(request.derive_id(&format!("deployment/{i}")).0), Arc::new(entry.spec.clone()))
@@ -321,7 +315,15 @@ fn warnings(before: &State, manifest: &Manifest, entry: &DeploymentEntry, change
     found.add(WarningKind::Resources, runtime_changes::raised_memory(&entry.spec));
     found.add(WarningKind::Placement, crowding::warning(before, &entry.spec));
     found.add(WarningKind::Placement, stale_nodes::warning(before, &entry.spec, change));
+    found.add(WarningKind::Update, undone_scale(before, &entry.spec));
     found
+}
+
+fn undone_scale(before: &State, spec: &Specification) -> Option<String> {
+    let scaled = before.deployment_named(&spec.namespace, &spec.name).filter(|one| one.membership.is_scaled)?.spec.replicas;
+    (scaled != spec.replicas).then(|| {
+        format!("the apply undoes `ring scale`, from {scaled} to {} replicas; to keep them, write that number", spec.replicas)
+    })
 }
 
 pub(super) const fn apply_outcome(outcome: DeploymentChange) -> ApplyOutcome {

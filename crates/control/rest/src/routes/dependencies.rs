@@ -1,9 +1,6 @@
 //! Checks the dependencies of a manifest together with the existing deployments.
 
-use std::collections::BTreeSet;
-
 use ring_api::manifest::{DeploymentEntry, Manifest};
-use ring_api::model::{Applied, WarningKind};
 use ring_state::{State, dependency_cycle};
 use ring_types::{DependencySpec, Kind, Name, Prerequisite, RestartOn, Rule, Specification, Violation};
 
@@ -21,30 +18,16 @@ pub(super) fn violations(manifest: &Manifest, state: &State) -> Vec<Violation> {
     found
 }
 
-/// A corrected job also starts its waiting dependents outside the manifest. No wait of this apply would show their warnings.
-pub(super) fn add_build_warnings(applied: &mut [Applied], state: &State) {
-    let mut known: BTreeSet<_> = applied.iter().map(|one| one.id).collect();
-    for one in applied {
-        let Some(spec) = state.deployment(one.id).map(|found| &found.spec) else { continue };
-        for dependent in state.waiting_dependents(&spec.namespace, &spec.name).into_iter().filter(|found| known.insert(found.id))
-        {
-            let (name, warnings) = (&dependent.spec.name, state.build_warnings(dependent));
-            one.warnings.add(WarningKind::Image, warnings.iter().map(|warning| format!("'{name}' starts next, but {warning}")));
-        }
-    }
-}
-
-/// Dependencies on the completion of a worker that restarts after each exit.
+/// Dependencies on the completion of a server, or of a worker that restarts after each exit.
 fn never_completed(manifest: &Manifest, entry: &DeploymentEntry, state: &State) -> Vec<Violation> {
     let waits = entry.spec.depends_on.iter().enumerate().filter(|(_, d)| d.condition == Prerequisite::Completed);
     let endless = waits.filter(|(_, dependency)| {
         spec_of(manifest, entry, dependency, state)
-            .is_some_and(|spec| spec.kind == Kind::Worker && spec.restart_on == RestartOn::Always)
+            .is_some_and(|spec| spec.kind == Kind::Worker && (spec.restart_on == RestartOn::Always || spec.is_server()))
     });
     let warnings = endless.map(|(i, dependency)| {
         let name = &dependency.deployment;
-        let message =
-            format!("'{name}' is a worker, which never completes: set condition to running, or its restart.on to failure");
+        let message = format!("'{name}' is a worker, which never completes: set condition to running, or make it a job");
         let path = format!("deployments.{}.depends_on[{i}].condition", entry.label);
         Violation::new(path, "deployment.depends_on.condition", Rule::Worker, message)
     });

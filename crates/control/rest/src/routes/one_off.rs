@@ -8,7 +8,7 @@ use ring_api::manifest::{Manifest, ManifestError};
 use ring_api::model::{OneOffJob, RunFrom, WarningKind, Warnings};
 use ring_ca::registry_credentials;
 use ring_state::{ApplyDeployment, Command, Deployment, ReleaseMember, State};
-use ring_types::{DeploymentId, MountSpec, OneOffOptions, Rule, RuntimeKind, Specification, VolumeKind};
+use ring_types::{DeploymentId, Kind, MountSpec, OneOffOptions, Rule, RuntimeKind, Specification, VolumeKind};
 use serde_json::json;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
@@ -68,7 +68,8 @@ async fn run_from_deployment(
 
 /// Reads the options as a manifest, so that they have its forms and its errors.
 fn own_settings(source: &Deployment, job: DeploymentId, body: &RunFrom) -> Result<Specification> {
-    if body.command.is_empty() && body.entrypoint.as_ref().is_none_or(Vec::is_empty) {
+    let ends = source.spec.kind == Kind::Job || source.is_completed_worker();
+    if !ends && body.command.is_empty() && body.entrypoint.as_ref().is_none_or(Vec::is_empty) {
         let message = "the job needs a command, because that of the deployment would start a second server: add one after --";
         return Err(ApiError::violation("command", "deployment.command", Rule::Required, message));
     }

@@ -2,8 +2,9 @@
 
 use axum::extract::State as Shared;
 use ring_api::model::{Applied, ApplyOutcome, ApplyReply, WarningKind};
+use ring_api::query;
 use ring_state::{Command, DeploymentOutcome, ReplaceDeployment, Reply, State};
-use ring_types::{DeploymentId, RuntimeKind};
+use ring_types::{DeploymentId, Kind, RuntimeKind};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -16,6 +17,7 @@ use crate::auth::Caller;
 use crate::body::{Id, Json};
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
+use crate::state_view::Query;
 
 /// The routes of this file, grouped by path.
 pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
@@ -25,7 +27,9 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 /// Replaces all instances of a deployment, without a change of its specification. A worker gets a rolling update where
 /// possible.
 #[utoipa::path(post, path = "/deployments/{id}/restart", tag = "deployments",
-    params(("id" = String, Path), ("idempotency-key" = Option<String>, Header)),
+    params(("id" = String, Path),
+        ("rerun" = Option<bool>, Query, description = "First run the jobs again whose build it keeps, with the present image of their tag"),
+        ("idempotency-key" = Option<String>, Header)),
     responses((status = 200, body = ApplyReply), (status = 404, body = ring_api::problem::Problem),
         (status = 409, body = ring_api::problem::Problem)))]
 async fn restart_deployment(
@@ -33,12 +37,34 @@ async fn restart_deployment(
     caller: Caller,
     request: RequestContext,
     Id(id): Id<DeploymentId>,
+    Query(query): Query,
 ) -> Result<Json<ApplyReply>> {
-    replace(&app, &caller, request, id, Command::RestartDeployment).await
+    if query::flag(&query, "rerun")? {
+        return replace(&app, &caller, request, id, Command::RestartAfterJobs).await;
+    }
+    let Json(mut reply) = replace(&app, &caller, request, id, Command::RestartDeployment).await?;
+    let state = app.store.local_state();
+    if let Some(applied) = reply.deployments.first_mut() {
+        applied.warnings.add(WarningKind::Image, kept_build(&state, applied.id));
+    }
+    Ok(Json(reply))
+}
+
+/// Users also restart to get a new image.
+fn kept_build(state: &State, id: DeploymentId) -> Option<String> {
+    let new = state.deployment(id)?;
+    let job = state.job_to_follow(new).filter(|job| job.is_finished_work())?;
+    let command = format!("ring deployment restart {}/{} --rerun", new.spec.namespace, new.spec.name);
+    let next_step = if new.spec.kind == Kind::Worker { command } else { "ring apply --rerun".to_owned() };
+    Some(format!(
+        "it keeps the build with which '{}' has run; for the present image of the tag, use `{next_step}`",
+        job.spec.name
+    ))
 }
 
 /// Returns to the previous specification and image digest of a deployment, or cancels a running rolling update. After a failed
-/// update, the request is rejected, because the version before that update has stayed.
+/// update, the request is rejected, because the version before that update has stayed. A return to a job or a completed worker is
+/// rejected too, because it would repeat that work.
 #[utoipa::path(post, path = "/deployments/{id}/rollback", tag = "deployments",
     params(("id" = String, Path), ("idempotency-key" = Option<String>, Header)),
     responses((status = 200, body = ApplyReply), (status = 404, body = ring_api::problem::Problem),

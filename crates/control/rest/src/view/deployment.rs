@@ -92,7 +92,7 @@ fn with_specification(state: &State, deployment: &Deployment, spec: Specificatio
         parent_id: deployment.parent,
         exit_status: deployment.exit.as_ref().map(|e| exit(state, e)),
         rollout: deployment.rollout.map(|rollout| phase(rollout.phase)),
-        has_previous: deployment.previous.is_some(),
+        has_previous: deployment.previous.as_ref().is_some_and(|previous| !previous.runs_once()),
         instances: newest_first(state, deployment, jobs::embedded_instances(state, deployment)),
         version: deployment.version.0,
         verdict: verdict(deployment),
@@ -100,7 +100,7 @@ fn with_specification(state: &State, deployment: &Deployment, spec: Specificatio
         anonymous_volumes: deployment.anonymous_volumes.clone(),
         manifest: None,
         previous: None,
-        warnings: model::Warnings::of(model::WarningKind::Image, state.build_warnings(deployment)),
+        warnings: model::Warnings::default(),
     }
 }
 
@@ -119,7 +119,7 @@ fn manifest(spec: &Specification) -> Map<String, Value> {
 }
 
 fn previous_version(found: &Deployment) -> Option<model::PreviousVersion> {
-    let target = found.rollback_target()?;
+    let target = found.rollback_target().filter(|target| !target.runs_once())?;
     Some(model::PreviousVersion { manifest: manifest(&target.spec.without_private()), image_digest: target.image_digest.clone() })
 }
 

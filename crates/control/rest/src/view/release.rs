@@ -3,7 +3,7 @@
 use ring_api::manifest::{release_to_manifest, to_manifest};
 use ring_api::model;
 use ring_state::{Config, Release, ReleaseMember, State};
-use ring_types::{ReleasePolicy, Span};
+use ring_types::ReleasePolicy;
 use serde_json::{Map, Value};
 
 use super::differences::stored_contents;
@@ -44,7 +44,7 @@ pub(crate) fn release_details(state: &State, stored: &Release, caller: &Caller) 
     details.release = release(stored);
     let deployments =
         stored.members.iter().map(|member| (member.spec.name.to_string(), to_manifest(&member.spec.without_private())));
-    let watch = Some(stored.watch).filter(|watch| ![Span::ZERO, ReleasePolicy::WATCH].contains(watch));
+    let watch = Some(stored.watch).filter(|watch| *watch != ReleasePolicy::WATCH && stored.rollback_to.is_none());
     let policy = ReleasePolicy { name: stored.name.clone(), on_failure: stored.on_failure, watch };
     details.manifest.insert("release".to_owned(), release_to_manifest(&policy));
     details.manifest.insert("deployments".to_owned(), deployments.collect());

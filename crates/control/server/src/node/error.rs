@@ -20,7 +20,7 @@ pub enum NodeError {
     #[error("cannot start the threads of the control node: {0}; check the limits for processes and open files")]
     Threads(std::io::Error),
     /// The data directory already belongs to a cluster.
-    #[error("{} already belongs to a cluster (as '{name}'): start the host with `ring server start` or `ring agent start`, or use another --data-dir", dir.display())]
+    #[error("{} already belongs to a cluster (as '{name}'): start the host with `ring server start` or `ring agent start`, or use another --data-dir; a node that the cluster has removed joins with `--replace {name}`", dir.display())]
     AlreadyJoined {
         /// The data directory.
         dir: PathBuf,

@@ -53,6 +53,11 @@ impl Client {
         self
     }
 
+    /// Whether the requests of this client accept a loss without a question.
+    pub fn accepts(&self, loss: &Consequence) -> bool {
+        self.consent.accepted().refused(std::slice::from_ref(loss)).is_empty()
+    }
+
     /// Asks before a change fails for its losses, and repeats the change if the answer accepts them.
     #[must_use]
     pub const fn asking(mut self, question: Question) -> Self {

@@ -128,6 +128,11 @@ impl Client {
         self.call(Request::new(Method::POST, &format!("/deployments/{id}/restart"))).await
     }
 
+    /// The same for a worker, after another run of the jobs whose build it keeps.
+    pub async fn restart_after_jobs(&self, id: DeploymentId) -> Reply<ApplyReply> {
+        self.call(Request::new(Method::POST, &format!("/deployments/{id}/restart?rerun=true"))).await
+    }
+
     /// Changes the number of instances of a worker. `id` must be its current version.
     pub async fn scale_deployment(&self, id: DeploymentId, replicas: u32) -> Reply<ObjectReply<Deployment>> {
         self.post_to(&format!("/deployments/{id}/scale"), &ScaleDeployment { replicas }).await

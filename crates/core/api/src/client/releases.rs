@@ -36,6 +36,8 @@ pub struct ApplyOptions {
     pub files: Vec<String>,
     /// The release keeps the members that the manifest lacks.
     pub partial: bool,
+    /// The names of deployments that the manifest lacks, although they have not left it. A prune keeps them.
+    pub spared: Vec<String>,
 }
 
 impl ApplyOptions {
@@ -50,7 +52,7 @@ impl ApplyOptions {
             ("partial", flag(self.partial)),
             ("if_release", self.if_release.map(|number| number.to_string())),
         ];
-        let lists = [("repeat", &self.repeat), ("unset", &self.unset), ("file", &self.files)];
+        let lists = [("repeat", &self.repeat), ("unset", &self.unset), ("file", &self.files), ("spare", &self.spared)];
         let listed = lists.into_iter().flat_map(|(key, values)| values.iter().map(move |value| (key, Some(value.clone()))));
         with_pairs("/deployments", pairs.into_iter().chain(listed))
     }

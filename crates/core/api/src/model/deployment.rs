@@ -192,7 +192,7 @@ pub struct Deployment {
     /// Phase of the rolling update. Null if the deployment was created without one.
     #[serde(default)]
     pub rollout: Option<RolloutPhase>,
-    /// A previous specification exists, so a rollback is possible.
+    /// A previous specification exists, and a rollback to it would repeat no job.
     #[serde(default)]
     pub has_previous: bool,
     /// Exit status of a job.
@@ -221,7 +221,7 @@ pub struct Deployment {
     /// The version that a rollback starts, unless an update runs or has failed. Lists omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous: Option<PreviousVersion>,
-    /// Risks that the status does not show, such as a build with which a job in `depends_on` has not run.
+    /// Only in the reply to a change of the replicas.
     #[serde(flatten)]
     pub warnings: Warnings,
 }

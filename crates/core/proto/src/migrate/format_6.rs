@@ -1,6 +1,7 @@
 //! From format 6 to 7. A cluster of format 6 still had data and agents of earlier formats, which its rules handled one by one.
 
 mod defaults;
+mod finished;
 mod origins;
 
 use std::sync::Arc;
@@ -59,6 +60,8 @@ fn replayed(entry: &Replayed<'_>, state: &mut State) {
     }
     follow_old_agents(entry, state);
     defaults::forget_deleted_data(entry, state);
+    defaults::keep_strategies(entry, state);
+    finished::prune_as_before(entry, state);
 }
 
 fn has_secrets(command: &Command) -> bool {
@@ -95,6 +98,8 @@ fn state(state: &mut State) {
     origins::mark_configs(state);
     defaults::schedule_snapshots(state);
     defaults::keep_host_access(state);
+    finished::record_data(state);
+    finished::mark_completed(state);
 }
 
 /// A job that ended before format 6 has no verdict. It gets the one that the planner derives, so no plan has to rewrite it.

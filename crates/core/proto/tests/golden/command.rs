@@ -69,6 +69,7 @@ fn deployments() -> Vec<Command> {
             secrets: Vec::new(),
         },
         Command::RestartDeployment(succession()),
+        Command::RestartAfterJobs(succession()),
         Command::RollbackDeployment(succession()),
         Command::DeleteDeployments { ids: vec![DEPLOYMENT, OLDER] },
         Command::Prune { namespace: name("shop"), all: true },

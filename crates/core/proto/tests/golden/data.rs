@@ -77,6 +77,7 @@ fn restarted() -> Deployment {
         Arc::new(Specification { update: Some(update), ..spec::plain() })
     };
     let previous = PreviousVersion {
+        completed: false,
         untested: false,
         spec: spec(UpdateParallelism::Count(3), UpdateOrder::StartFirst, None),
         registry_password: None,
@@ -102,6 +103,7 @@ fn deployment() -> Deployment {
     let reasons = reasons.into_iter().map(|reason| RejectedNodes { reason, nodes: 1 }).collect();
     let deadline = Span::seconds(600);
     let previous = PreviousVersion {
+        completed: false,
         untested: false,
         spec: Arc::new(spec::plain()),
         registry_password: None,

@@ -9,6 +9,7 @@
 mod access;
 mod command;
 mod data;
+mod finished_work;
 mod host;
 mod image;
 mod ingress;

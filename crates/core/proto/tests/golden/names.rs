@@ -23,7 +23,7 @@ names! {
         Bootstrap, Apply, DeleteDeployments, Prune, CreateNamespace, DeleteNamespace, SetNamespaceSecurity, PutSecret, DeleteSecret, PutConfig,
         DeleteConfig, CreateUser, UpdateUser, DeleteUser, CreateToken, RevokeTokens, RotateToken, NoteTokenUse, CreateJoinToken, RevokeJoinToken, EnrolNode,
         EnrolMember, CreateVolume, DeleteVolume, UpdateMember, ActivateMember, RemoveMember, RegisterNode, SetNodeStatus,
-        UpdateNode, RemoveNode, Claim, Report, Plan, RestartDeployment, RollbackDeployment, Audited, RecordAudit,
+        UpdateNode, RemoveNode, Claim, Report, Plan, RestartDeployment, RestartAfterJobs, RollbackDeployment, Audited, RecordAudit,
         RotateDataKey, Reseal, SettleDataKey, RotateCa, ConfirmCa, StepCa, Hook, BeginGeneration, Rebalance,
         PromoteDeployment, RerunFailed, RunSchedule, SuspendSchedule, ConfigureNetwork, SetNamespaceNetwork, Ingress, ScaleDeployment,
         StopDeployment, StartDeployment, LoseRuntime, Host, Plain, Release, Transfer, Backup, Image, Trust, SetJobRetention,

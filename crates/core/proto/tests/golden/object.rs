@@ -158,6 +158,7 @@ pub(crate) fn begun() -> [(&'static str, Row); 3] {
 /// The new version of a rolling update.
 pub(crate) fn rolling() -> Row {
     let previous = PreviousVersion {
+        completed: false,
         untested: false,
         spec: Arc::new(spec::plain()),
         registry_password: Some(password()),

@@ -48,6 +48,7 @@ pub(crate) fn commands() -> Vec<ReleaseCommand> {
         rollout_deadline: Some(DEADLINE),
         secrets: Vec::new(),
         files: Vec::new(),
+        spared: Vec::new(),
         watch: Span::ZERO,
         partial: false,
     };
@@ -96,6 +97,7 @@ pub(crate) fn rows() -> Vec<Row> {
         image_digest: Some("sha256:01".to_owned()),
         finished: true,
         replicas_before: Some(3),
+        completed: false,
     };
     let release = Release {
         namespace: name("shop"),
@@ -117,6 +119,7 @@ pub(crate) fn rows() -> Vec<Row> {
         version: Revision(9),
         secrets: Default::default(),
         files: Vec::new(),
+        spared: Vec::new(),
         watch: Span::ZERO,
         failed_member: None,
     };
@@ -140,6 +143,8 @@ pub(crate) fn member() -> Row {
     let membership = Membership {
         folder_nodes: Vec::new(),
         moves_data: false,
+        data: Default::default(),
+        is_scaled: false,
         release: Some(name("store")),
         configs: pinned(2),
         skipped_dependencies: vec!["migrate".to_owned()],
@@ -149,6 +154,7 @@ pub(crate) fn member() -> Row {
     };
     let spec = Arc::new(spec::plain());
     let previous = PreviousVersion {
+        completed: false,
         spec,
         registry_password: None,
         volume_origin: None,

@@ -62,7 +62,7 @@ pub(crate) fn full() -> Specification {
         restart: RestartPolicy { max: 7, backoff: Span(500), max_backoff: Span(90_000) },
         timeout: Some(Span::seconds(3600)),
         retries: 4,
-        depends_on: vec![DependencySpec { deployment: "db".to_owned(), condition: Prerequisite::Running }],
+        depends_on: vec![DependencySpec { deployment: "db".to_owned(), condition: Prerequisite::Running, restart: false }],
         on_node_loss: OnNodeLoss::Wait,
         stop_grace: Span::seconds(30),
         stop_on_disconnect: None,
@@ -115,5 +115,6 @@ fn check(kind: Probe, on_failure: CheckAction) -> CheckSpec {
         min_healthy_time: Span(1),
         start_period: Span(2),
         start_interval: None,
+        implicit_readiness: false,
     }
 }

@@ -1,5 +1,6 @@
 //! Changes of a deployment without a new record: replicas, policies, and the restart of stopped instances.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use ring_types::{
@@ -36,7 +37,9 @@ impl Tx<'_> {
         self.check_data_is_free(&spec)?;
         self.confirm_replicas(&current);
         let scaled = Specification { replicas, ..Specification::clone(&spec) };
-        Ok(Reply::Deployments(vec![self.amend(&current, &scaled)]))
+        let outcome = self.amend(&current, &scaled);
+        self.edit_membership(id, |membership| membership.is_scaled |= replicas != spec.replicas);
+        Ok(Reply::Deployments(vec![outcome]))
     }
 
     /// Applies a specification that changes only replicas and policies. A job keeps its result.
@@ -53,6 +56,9 @@ impl Tx<'_> {
             self.scale(&latest, spec.replicas);
         }
         self.reopen_completed(current.id);
+        if started || spec.replicas > latest.spec.replicas {
+            self.await_dependencies(current.id);
+        }
         if started || scaled || policy_changed {
             self.reopen_verdict(current.id);
             DeploymentOutcome { outcome: DeploymentChange::Scaled, ..unchanged }
@@ -61,11 +67,17 @@ impl Tx<'_> {
         }
     }
 
+    /// Lets a start by a user wait for `depends_on`. While an instance runs, the restarts of its worker must not wait.
+    pub(super) fn await_dependencies(&mut self, id: DeploymentId) {
+        let runs = self.state.instances_of(id).any(|instance| instance.goal == Goal::Run && instance.state.is_live());
+        if let Some(worker) = self.state.deployment(id).filter(|one| one.released && !runs).cloned() {
+            self.edit_deployment(&worker, |d| d.released = false);
+        }
+    }
+
     /// Withdraws the status of a completed worker that has an open slot again, so that no client reads the former success.
     pub(super) fn reopen_completed(&mut self, id: DeploymentId) {
-        let is_open = |d: &&Arc<Deployment>| {
-            d.is_finished_worker() && d.status == DeploymentStatus::Completed && !self.state.has_completed(d)
-        };
+        let is_open = |d: &&Arc<Deployment>| d.is_completed_worker() && !self.state.has_completed(d);
         if let Some(worker) = self.state.deployment(id).filter(is_open).cloned() {
             self.edit_deployment(&worker, |d| (d.status, d.exit) = (DeploymentStatus::Pending, None));
             self.emit_status_change(&worker);
@@ -93,7 +105,7 @@ impl Tx<'_> {
 
     /// Takes the policies for restarts, updates and data from `requested`. Returns whether this changes the behaviour.
     pub(super) fn set_policies(&mut self, current: &Arc<Deployment>, requested: &Specification) -> bool {
-        let mut spec = with_policies(&current.spec, requested);
+        let mut spec = with_policies(&with_image_of(current, requested), requested);
         let has_data = spec.data_folders().next().is_some() || !current.anonymous_volumes.is_empty();
         // `ring scale` repeats the shown default of `on_node_loss`. That must not count as the decision of a user, also not for
         // volumes of the image that the first report is going to show.
@@ -113,6 +125,7 @@ impl Tx<'_> {
             || (spec.restart_on, spec.keep_anonymous) != (current.spec.restart_on, current.spec.keep_anonymous)
             || (spec.round_robin, &spec.health_checks) != (current.spec.round_robin, &current.spec.health_checks)
             || spec.has_host_address() != current.spec.has_host_address()
+            || (&spec.allow_from, &spec.depends_on) != (&current.spec.allow_from, &current.spec.depends_on)
             || (spec.restart, spec.update, &spec.volumes) != (current.spec.restart, current.spec.update, &current.spec.volumes);
         self.replace_spec(current, spec);
         self.promote_without_policy(current.id);
@@ -157,8 +170,7 @@ impl Tx<'_> {
         if current.is_rolling_out() {
             return false;
         }
-        let has_completed = current.is_finished_worker() && current.status == DeploymentStatus::Completed;
-        let has_failed = current.status.is_final() && !has_completed;
+        let has_failed = current.status.is_final() && !current.is_completed_worker();
         let spec = &current.spec;
         let has_cleared = self.clear_ended(current.id, |i| {
             !i.completes_slot(spec) && (has_failed || i.stays_stopped(spec) || i.finishes_slot(spec))
@@ -188,7 +200,22 @@ fn digest(password: Option<&RegistryPassword>) -> Option<&[u8; 32]> {
 /// The deployment equals the requested one, except for values that change in place.
 pub(super) fn differs_only_in_place(deployment: &Deployment, request: &ApplyDeployment) -> bool {
     let same_password = digest(deployment.registry_password.as_ref()) == digest(request.registry_password.as_ref());
-    same_password && equal_apart_from_policies(&deployment.spec, &request.spec)
+    same_password && equal_apart_from_policies(&with_image_of(deployment, &request.spec), &request.spec)
+}
+
+/// The specification of a version, with the requested image if that only adds or omits the digest that it runs.
+fn with_image_of<'a>(version: &'a Deployment, requested: &Specification) -> Cow<'a, Specification> {
+    let (own, other) = (&version.spec.image, &requested.image);
+    let is_pinned =
+        |long: &str, short: &str| long.split_once('@') == version.image_digest.as_deref().map(|digest| (short, digest));
+    // The tag of a stored image can name another digest, which ring knows.
+    let is_same =
+        version.image_digest.is_some() && requested.stored_image().is_none() && (is_pinned(own, other) || is_pinned(other, own));
+    if is_same {
+        Cow::Owned(Specification { image: other.clone(), ..Specification::clone(&version.spec) })
+    } else {
+        Cow::Borrowed(&version.spec)
+    }
 }
 
 /// Compares all but the replicas and the policies for restarts, updates and data.
@@ -197,7 +224,7 @@ pub(super) fn equal_apart_from_policies(old: &Specification, new: &Specification
     Specification { replicas: new.replicas, ..amended } == *new
 }
 
-/// `spec` with the policies of `requested` for restarts, updates and data, and with its origins. They concern no running process.
+/// `spec` with the policies of `requested` for restarts, updates, data and access, and with its origins. They concern no running process.
 fn with_policies(spec: &Specification, requested: &Specification) -> Specification {
     let mut amended = Specification {
         restart: requested.restart,
@@ -207,14 +234,20 @@ fn with_policies(spec: &Specification, requested: &Specification) -> Specificati
         update: requested.update,
         reschedule_with_data: requested.reschedule_with_data,
         private: requested.private.clone(),
+        allow_from: requested.allow_from.clone(),
         ..spec.clone()
     };
     for (mount, requested) in amended.volumes.iter_mut().zip(&requested.volumes) {
         (mount.shared, mount.no_backup) = (requested.shared, requested.no_backup);
         mount.backup.clone_from(&requested.backup);
+        mount.rollout_on_change = requested.rollout_on_change;
     }
     for (check, requested) in amended.health_checks.iter_mut().zip(&requested.health_checks) {
         check.start_interval = requested.start_interval;
+        check.implicit_readiness = requested.implicit_readiness;
+    }
+    for (dependency, requested) in amended.depends_on.iter_mut().zip(&requested.depends_on) {
+        dependency.restart = requested.restart;
     }
     amended
 }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use ring_types::{Condition, DeploymentId, DeploymentStatus, Kind, Name, Span, Specification};
 
 use super::amend::differs_only_in_place;
+use super::update::order::apply_order;
 use super::update::previous::{History, history};
-use super::update::smoke_tests::apply_order;
 use super::update::strategy::Pace;
 use super::{CommandResult, EventSubject, Tx};
 use crate::commands::refusal::{name_of, reason};
@@ -65,11 +65,13 @@ impl Tx<'_> {
             self.ensure_namespace(namespace);
         }
         for config in configs {
-            self.apply_config(config);
+            self.apply_config(config, deployments);
         }
         let (values, deployments) = self.store_values(secrets, deployments)?;
-        let applied = self.apply_deployments(&deployments, options)?;
-        let reply = self.restart_for_configs(&deployments, applied, options.deadline)?;
+        let reply = self.apply_deployments(&deployments, options)?;
+        for config in configs {
+            self.update_for_config(&config.namespace, &config.name, None, options.deadline);
+        }
         self.clear_reverted_updates(&deployments);
         for (namespace, values) in &values {
             let specs: Vec<_> = deployments.iter().map(|one| &*one.spec).filter(|spec| spec.namespace == *namespace).collect();
@@ -89,13 +91,48 @@ impl Tx<'_> {
 
     fn apply_deployments(&mut self, requests: &[ApplyDeployment], options: ApplyOptions) -> CommandResult {
         self.check_deployments(requests)?;
-        let apply = |position: usize| (position, self.apply_one(&requests[position], options, &|_| true));
-        let outcomes: BTreeMap<_, _> = apply_order(requests).into_iter().map(apply).collect();
+        let mut outcomes = BTreeMap::new();
+        for position in apply_order(requests) {
+            let request = &requests[position];
+            let restarts = self.follows_new_dependency(request, requests);
+            let versions = self.state.deployments_named(&request.spec.namespace, &request.spec.name);
+            let fitting: Vec<_> =
+                versions.filter(|d| !restarts && !self.state.has_other_files(d, &request.spec)).map(|d| d.id).collect();
+            let outcome = self.apply_one(request, options, &|version| fitting.contains(&version.id));
+            self.settle_files(outcome.id, request);
+            // A release has these dependencies in its history, and sets them itself.
+            self.edit_membership(outcome.id, |membership| {
+                if membership.release.is_none() {
+                    membership.skipped_dependencies.clear();
+                }
+            });
+            outcomes.insert(position, outcome);
+        }
         let outcomes: Vec<_> = outcomes.into_values().collect();
+        self.finish_apply(requests, &outcomes)?;
+        self.restart_dependents(&outcomes, options.deadline);
         if !options.force {
             self.start_canaries(&outcomes)?;
         }
         Ok(Reply::Deployments(outcomes))
+    }
+
+    /// Compares the deployments of a manifest with the builds and the data of their jobs. A rollback does neither.
+    pub(super) fn finish_apply(
+        &mut self,
+        requests: &[ApplyDeployment],
+        outcomes: &[DeploymentOutcome],
+    ) -> Result<(), RefusalReason> {
+        for (request, outcome) in requests.iter().zip(outcomes) {
+            self.record_data_of(outcome.id);
+            self.edit_membership(outcome.id, |membership| membership.is_scaled = false);
+            let is_applied = |job: &Deployment| outcomes.iter().any(|one| one.id == job.id);
+            let jobs = self.state.deployment(request.id).map_or_default(|new| self.state.jobs_without_build_of(new));
+            if let Some(job) = jobs.into_iter().find(|job| !is_applied(job)) {
+                return Err(reason!(BuildWithoutJob, deployment = name_of(&request.spec), job = job.spec.name));
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn check_deployments(&self, requests: &[ApplyDeployment]) -> Result<(), RefusalReason> {
@@ -149,7 +186,7 @@ impl Tx<'_> {
             }
             return DeploymentOutcome { id: request.id, outcome: DeploymentChange::Created };
         };
-        let reruns = request.repeat || (request.rerun && current.is_finished_job()) || self.tests_older_version(&current);
+        let reruns = request.repeat || (request.rerun && current.is_finished_work()) || self.tests_older_version(&current);
         if !options.force
             && !reruns
             && let Some(outcome) = self.update_in_place(&current, request, may_stay)

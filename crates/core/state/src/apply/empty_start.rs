@@ -63,6 +63,9 @@ impl Tx<'_> {
     /// turn in an update.
     fn waits_for_data(&self, deployment: &Deployment, slot: u32, is_single: bool) -> bool {
         let Some(node) = self.state.data_node(deployment, slot) else { return false };
+        if self.state.instances_of_slot(deployment.id, slot).any(|i| i.completes_slot(&deployment.spec)) {
+            return false;
+        }
         let is_live = |d: &Deployment| self.state.instances_of_slot(d.id, slot).any(|i| i.state.is_live());
         if deployment.spec.kind == Kind::Job && self.state.instances_of(deployment.id).any(|i| i.state == InstanceState::Running)
         {

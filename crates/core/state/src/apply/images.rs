@@ -99,6 +99,8 @@ impl Tx<'_> {
         let deployment = |key: &RowKey| if let RowKey::Deployment(id) = key { self.state.deployment(*id) } else { None };
         // Each run of a schedule resolves the tag itself.
         let open = self.changed.iter().filter_map(deployment).filter(|d| d.image_digest.is_none() && d.schedule.is_none());
+        // These get the digest of their job with their first instance.
+        let open = open.filter(|d| self.state.job_to_follow(d).is_none());
         let resolved: Vec<_> = open.filter_map(|d| Some((d.id, self.state.image_of(d)?.clone()))).collect();
         for (id, image) in resolved {
             self.pin_digest(id, &image.contents.digest);

@@ -228,7 +228,6 @@ impl Tx<'_> {
         });
         if new_digest {
             self.record_member_digest(deployment.id);
-            self.record_build_warnings(deployment.id);
         }
     }
 

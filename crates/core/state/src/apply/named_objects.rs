@@ -7,7 +7,9 @@ use ring_types::{ConfigId, KeyId, Name, SecretId, SecurityLevel};
 
 use super::{CommandResult, Tx};
 use crate::commands::refusal::{full_name, reason};
-use crate::{ApplyConfig, Config, Deployment, Namespace, RefusalReason, Reply, Row, RowKey, Secret, State, Table};
+use crate::{
+    ApplyConfig, ApplyDeployment, Config, Deployment, Namespace, RefusalReason, Reply, Row, RowKey, Secret, State, Table,
+};
 
 impl Tx<'_> {
     pub(super) fn ensure_namespace(&mut self, name: &Name) {
@@ -124,9 +126,9 @@ impl Tx<'_> {
         )
     }
 
-    pub(super) fn apply_config(&mut self, request: &ApplyConfig) {
+    pub(super) fn apply_config(&mut self, request: &ApplyConfig, applied: &[ApplyDeployment]) {
         let ApplyConfig { id, namespace, name, data, binary, labels, private } = request.clone();
-        self.store_plain(Config::draft(id, namespace, name, data, binary, labels, private));
+        self.store_plain(Config::draft(id, namespace, name, data, binary, labels, private), applied);
     }
 }
 

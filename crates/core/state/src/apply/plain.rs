@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{CommandResult, Tx};
 use crate::commands::refusal::{full_name, reason};
-use crate::{Config, PlainCommand, PlainId, PlainObject, RefusalReason, Reply, Row, Table};
+use crate::{ApplyDeployment, Config, PlainCommand, PlainId, PlainObject, RefusalReason, Reply, Row, limits};
 
 impl Tx<'_> {
     pub(super) fn apply_plain_command(&mut self, command: &PlainCommand) -> CommandResult {
@@ -26,17 +26,23 @@ impl Tx<'_> {
             let (namespace, name) = object.names();
             return Err(RefusalReason::exists(object.id().key().table(), full_name(namespace, name)));
         }
-        self.store_plain(object);
+        let (namespace, name) = object.names();
+        let (namespace, name) = (namespace.clone(), name.clone());
+        self.store_plain(object, &[]);
+        self.update_for_config(&namespace, &name, None, limits::ROLLOUT_DEADLINE);
         Ok(Reply::Done)
     }
 
-    /// Stores an object of a request that is no release.
-    pub(super) fn store_plain(&mut self, object: PlainObject) {
-        let (namespace, name) = object.names();
-        let (namespace, name, table) = (namespace.clone(), name.clone(), object.id().key().table());
+    /// Stores an object of a request that is no release. `applied` has the deployments of the same request.
+    pub(super) fn store_plain(&mut self, object: PlainObject, applied: &[ApplyDeployment]) {
+        let PlainObject::Config(new) = &object;
+        let (namespace, name) = (new.namespace.clone(), new.name.clone());
+        let former = self.state.config_named(&namespace, &name).filter(|former| !former.has_same_contents(new)).cloned();
         self.write_plain(object);
-        if table == Table::Config {
-            self.unpin_config(&namespace, &name);
+        self.unpin_config(&namespace, &name);
+        if let Some(former) = former {
+            self.pin_members(former.clone(), applied.iter().filter(|one| one.spec.rolls_for(name.as_str())));
+            self.pin_rolling_workers(former);
         }
     }
 

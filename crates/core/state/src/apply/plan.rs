@@ -89,7 +89,7 @@ impl Tx<'_> {
             && self.node_fits(&node, deployment, planned)
             && self.volumes_allow(node.id, deployment, planned.slot);
         let Some(gpus) = self.state.select_gpus(&node, deployment, planned.slot).filter(|_| fits) else { return false };
-        self.follow_job_image(deployment, node.id);
+        self.follow_job_image(deployment);
         let (restarts, start_failures) = self.slot_history(deployment, planned);
         let instance = Instance {
             id: planned.id,
@@ -398,6 +398,9 @@ impl Tx<'_> {
         self.edit_deployment(current, |d| *d = changed);
         if let Some(verdict) = verdict {
             self.accept_verdict(current.id, *verdict);
+        }
+        if moved && *status == DeploymentStatus::Completed {
+            self.record_completion(current.id);
         }
         if moved {
             let level = match status {

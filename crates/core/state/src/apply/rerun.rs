@@ -25,6 +25,10 @@ impl Tx<'_> {
         if let Some(successor) = self.state.deployment(request.successor).cloned() {
             self.edit_deployment(&successor, |d| d.completed_before = completed);
         }
+        // The completed indexes have run this build.
+        if let Some(digest) = &job.image_digest {
+            self.pin_digest(request.successor, digest);
+        }
         Ok(reply)
     }
 }

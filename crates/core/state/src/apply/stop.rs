@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, Goal, Kind, StopCause, VolumeId};
+use ring_types::{DeploymentId, DeploymentStatus, Goal, Kind, Name, StopCause, VolumeId};
 
 use super::empty_start::EmptyStart;
 use super::{CommandResult, EventSubject, Tx};
@@ -19,7 +19,7 @@ impl Tx<'_> {
         if current.is_rolling_out() {
             return Err(reason!(StopDuringUpdate, deployment));
         }
-        if current.stopped || current.is_finished_job() {
+        if current.stopped || current.is_finished_work() {
             return Ok(outcome(id, DeploymentChange::Unchanged));
         }
         self.edit_deployment(&current, |d| d.stopped = true);
@@ -46,11 +46,33 @@ impl Tx<'_> {
         }
         let repeats = !empty && self.clear_ended(id, |instance| instance.completes_slot(&current.spec));
         let started = self.amend(&current, &current.spec);
+        self.skip_unusable_jobs(&current);
+        if repeats {
+            self.await_dependencies(id);
+        }
         if empty || repeats {
             self.reopen_verdict(id);
         }
         let has_effect = empty || self.resume_parent(&current) || repeats;
         Ok(outcome(id, if has_effect { DeploymentChange::Scaled } else { started.outcome }))
+    }
+
+    /// A version that has worked must be able to start after the migration of its successor has failed, or was deleted.
+    fn skip_unusable_jobs(&mut self, worker: &Deployment) {
+        if worker.spec.kind != Kind::Worker || (worker.untested && !worker.released) || worker.is_rolling_out() {
+            return;
+        }
+        let is_unusable = |name: &&String| {
+            let found = Name::new(name).ok().and_then(|name| self.state.deployment_named(&worker.spec.namespace, &name));
+            found.is_none_or(|job| job.is_finished_job() && job.status != DeploymentStatus::Completed)
+        };
+        let names = worker.spec.depends_on.iter().map(|one| &one.deployment);
+        let new: Vec<_> =
+            names.filter(is_unusable).filter(|name| !worker.membership.skipped_dependencies.contains(name)).cloned().collect();
+        if !new.is_empty() {
+            self.edit_membership(worker.id, |membership| membership.skipped_dependencies.extend(new));
+            self.reopen_verdict(worker.id);
+        }
     }
 
     /// Starts the stopped old version of an update that still waits, for example after a failed migration.
@@ -69,9 +91,13 @@ impl Tx<'_> {
         Ok(current.clone())
     }
 
-    /// Removes the instances of a slot, so that the next one starts at once. Attempts of a job that ran keep their results.
+    /// Removes the instances of a slot, so that the next one starts at once. Finished work keeps its results.
     pub(super) fn clear_slot(&mut self, deployment: &Deployment, slot: u32) {
-        let is_cleared = |i: &&Arc<Instance>| i.goal < Goal::Remove && (deployment.spec.kind == Kind::Worker || i.never_ran());
+        let has_result = |i: &Instance| match deployment.spec.kind {
+            Kind::Worker => i.completes_slot(&deployment.spec),
+            Kind::Job => !i.never_ran(),
+        };
+        let is_cleared = |i: &&Arc<Instance>| i.goal < Goal::Remove && !has_result(i);
         for instance in self.state.instances_of_slot(deployment.id, slot).filter(is_cleared).cloned().collect::<Vec<_>>() {
             let (generation, stop_cause) = (instance.generation.next(), instance.stop_cause.or(Some(StopCause::Cleared)));
             self.put_instance(Instance { generation, goal: Goal::Remove, stop_cause, ..Instance::clone(&instance) });

@@ -99,7 +99,6 @@ impl Tx<'_> {
             EventKind::InstanceLost | EventKind::RunSkipped | EventKind::Autoscaled | EventKind::CertificateFailed => {
                 TimelineKind::Deployment
             }
-            EventKind::JobImage if level == EventLevel::Warning => TimelineKind::Deployment,
             // The old version gets the same event.
             EventKind::RolloutFailed if self.state.deployment(id).is_some_and(|one| one.has_failed_rollout()) => {
                 TimelineKind::Deployment
@@ -123,7 +122,7 @@ impl Tx<'_> {
             ExitOutcome::NotStarted { cause: StartFailure::Cancelled | StartFailure::NodeGone, .. } => return,
             ExitOutcome::NotStarted { .. } => TimelineKind::StartFailed,
             _ if instance.interruption.is_some() => TimelineKind::Deployment,
-            _ if is_stopped || (may_end && exit.success()) => return,
+            _ if is_stopped || (may_end && exit.success() && !deployment.spec.is_server()) => return,
             _ => TimelineKind::Exit,
         };
         self.record_for(instance.deployment, (kind, EventLevel::Warning), Some(instance.node), text);

@@ -1,9 +1,11 @@
 //! The commands that replace one version by the next.
 
 mod canaries;
-mod config_restarts;
+mod config_changes;
+pub(super) mod order;
 pub(super) mod previous;
 mod releases;
+mod restarts;
 pub(super) mod rollouts;
-pub(super) mod smoke_tests;
+mod smoke_tests;
 pub(super) mod strategy;

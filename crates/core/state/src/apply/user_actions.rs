@@ -41,7 +41,7 @@ fn actions(state: &State, command: &Command, reply: &Reply) -> Vec<(Subject, Str
             let action = |id| if state.deployment(id).is_some_and(stays) { "one version deleted" } else { "deleted" };
             return ids.iter().filter_map(|id| of(*id, action(*id))).collect();
         }
-        (Command::RestartDeployment(request), _) => of(request.id, "restarted"),
+        (Command::RestartDeployment(request) | Command::RestartAfterJobs(request), _) => of(request.id, "restarted"),
         (Command::RollbackDeployment(request), _) => of(request.id, "rolled back"),
         (Command::ScaleDeployment { id, replicas }, _) => of(*id, &format!("scaled to {replicas}")),
         (Command::PromoteDeployment { id }, _) => of(*id, "promoted"),

@@ -51,6 +51,8 @@ pub enum Command {
     RestartDeployment(ReplaceDeployment),
     /// Returns to the previous specification. Cancels a running update, or creates a new record from the previous one.
     RollbackDeployment(ReplaceDeployment),
+    /// Runs the finished dependencies with the tag of a worker again, and restarts the worker with the build that they find.
+    RestartAfterJobs(ReplaceDeployment),
     /// Replaces a failed parallel job by one that omits the completed indexes.
     RerunFailed(ReplaceDeployment),
     /// Starts a manual run of a scheduled job.

@@ -84,7 +84,9 @@ impl Command {
                 (Unchanged, Anytime, Objects::Manifest(namespaces, configs, secrets, deployments))
             }
             Self::Release(command) => return command.properties(),
-            Self::RestartDeployment(r) | Self::RollbackDeployment(r) => (Unchanged, Anytime, Deployments(from_ref(&r.id))),
+            Self::RestartDeployment(r) | Self::RestartAfterJobs(r) | Self::RollbackDeployment(r) => {
+                (Unchanged, Anytime, Deployments(from_ref(&r.id)))
+            }
             Self::ScaleDeployment { id, .. } => in_place(id),
             Self::PromoteDeployment { id } => in_place(id),
             Self::StartDeployment { id, .. } => in_place(id),

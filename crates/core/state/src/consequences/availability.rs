@@ -24,7 +24,7 @@ fn downtime(step: &Succession<'_>) -> Option<Consequence> {
         } else if new.spec.has_host_address() {
             "a route in place of the published port avoids that"
         } else {
-            "a health check and update.order: start_first avoid that"
+            "a route, a second replica or update.order: start_first avoids that"
         };
         step.consequence(Downtime, "it is down until the new version is ready".to_owned(), cause)
     })

@@ -76,7 +76,7 @@ impl State {
 
     fn is_needed(&self, home: &SlotHome) -> bool {
         let versions = self.deployments_named(&home.namespace, &home.name);
-        let mut current = versions.filter(|d| !d.deleting && !d.has_failed_rollout() && !d.is_finished_job());
+        let mut current = versions.filter(|d| !d.deleting && !d.has_failed_rollout() && !d.is_finished_work());
         let is_home = |found: Option<&std::sync::Arc<SlotHome>>| found.is_some_and(|found| found.owner == home.owner);
         home.used && current.any(|d| is_home(self.folder_home(d, home.slot)) || is_home(self.volume_home(d, home.slot)))
     }

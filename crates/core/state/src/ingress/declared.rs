@@ -74,7 +74,7 @@ impl DeclaredRoute {
 }
 
 /// The routes of the manifest and of the labels.
-pub(crate) fn routes_of(spec: &Specification) -> impl Iterator<Item = RouteDefinition> {
+pub fn routes_of(spec: &Specification) -> impl Iterator<Item = RouteDefinition> {
     spec.routes.iter().cloned().chain(label_routes(spec).into_iter().flatten().map(RouteDefinition::from))
 }
 

@@ -162,7 +162,7 @@ impl State {
 fn endpoint(instance: &Instance, version: &Deployment, is_discoverable: bool) -> Option<Endpoint> {
     let spec = &version.spec;
     // Any other instance is ready from its start, so other nodes need no earlier message about it.
-    let is_early = spec.kind == Kind::Worker && (spec.is_gated() || spec.stable_name || spec.has_replica_volumes());
+    let is_early = spec.kind == Kind::Worker && (spec.waits_for_checks() || spec.stable_name || spec.has_replica_volumes());
     Some(Endpoint {
         address: instance.network_address.filter(|_| instance.uses_resources())?,
         namespace: spec.namespace.clone(),

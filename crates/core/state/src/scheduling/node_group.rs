@@ -2,6 +2,7 @@
 //! and the instances of its members.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use ring_types::NodeId;
 
@@ -15,9 +16,26 @@ impl State {
         if !(has_group(deployment) || (self.local_volumes(deployment).next().is_some() && all().any(has_group))) {
             return Vec::new();
         }
+        let members = self.connected(deployment);
+        if members.iter().any(|d| has_group(d)) { members } else { Vec::new() }
+    }
+
+    /// The deployment and all versions that have to be on the node that its new volumes get. Empty if no other name mounts them.
+    pub fn sharing_new_volumes<'a>(&'a self, deployment: &'a Deployment) -> Vec<&'a Deployment> {
+        let new: Vec<_> =
+            self.local_volumes(deployment).filter(|volume| volume.node.is_none()).map(|one| one.name.as_str()).collect();
+        let shares = |other: &Arc<Deployment>| {
+            other.spec.name != deployment.spec.name && other.spec.volumes.iter().any(|mount| new.contains(&mount.source.as_str()))
+        };
+        let is_shared = !new.is_empty() && self.deployments_in(&deployment.spec.namespace).any(shares);
+        if is_shared { self.connected(deployment) } else { Vec::new() }
+    }
+
+    /// The deployment and all versions that groups and local volumes connect with it.
+    fn connected<'a>(&'a self, deployment: &'a Deployment) -> Vec<&'a Deployment> {
         // A finished job stays in its group, because the other members can read its folders. A schedule stands for its runs.
-        let has_left = |d: &Deployment| d.is_finished_job() && (d.run.is_some() || !has_group(d));
-        let mut rest: Vec<&Deployment> = all().collect();
+        let has_left = |d: &Deployment| d.is_finished_job() && (d.run.is_some() || d.spec.node_group.is_none());
+        let mut rest: Vec<&Deployment> = self.deployments_in(&deployment.spec.namespace).map(AsRef::as_ref).collect();
         rest.retain(|d| d.id != deployment.id && !d.deleting && !d.has_failed_rollout() && !has_left(d));
         let (mut members, mut added) = (Vec::new(), vec![deployment]);
         while !added.is_empty() {
@@ -29,7 +47,7 @@ impl State {
                     || self.local_volumes(d).any(|volume| volumes.contains(&volume.id))
             });
         }
-        if members.iter().any(|d| has_group(d)) { members } else { Vec::new() }
+        members
     }
 
     /// The instances that may run in the groups of these deployments, also those of failed and deleted versions.

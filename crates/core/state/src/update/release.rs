@@ -18,7 +18,7 @@ pub use self::command::{AbortRelease, ApplyRelease, EndRelease, ReleaseCommand, 
 pub use self::configs::ConfigVersion;
 pub(crate) use self::configs::mounted_by;
 pub use self::history::ReleasePreview;
-use crate::{PinnedSecrets, RegistryPassword};
+use crate::{DataIdentities, PinnedSecrets, RegistryPassword};
 
 /// Identifies a release, or a version of a config.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -64,7 +64,9 @@ pub struct Release {
     pub secrets: PinnedSecrets,
     /// The names of the files that the client has read. Empty if they are unknown.
     pub files: Vec<String>,
-    /// The time after the success in which a failed worker still causes the rollback.
+    /// The deployments that are no members, but have not left the manifest, such as the services of other Compose profiles.
+    pub spared: Vec<String>,
+    /// The time after the success in which a failed worker or route still fails the release, and can cause its rollback.
     pub watch: Span,
     /// The member that has caused the failure.
     pub failed_member: Option<Name>,
@@ -111,12 +113,14 @@ pub struct ReleaseMember {
     pub finished: bool,
     /// The replicas to which a worker returns if the release is undone before its success. None after `ring scale`.
     pub replicas_before: Option<u32>,
+    /// The member is a worker that has done its work and has ended.
+    pub completed: bool,
 }
 
 impl ReleaseMember {
-    /// The member is a job without a schedule, so a rollback does not apply it.
+    /// The member is a job without a schedule, or a completed worker. A rollback does not apply it.
     pub fn runs_once(&self) -> bool {
-        self.spec.kind == Kind::Job && self.spec.schedule.is_none()
+        self.completed || (self.spec.kind == Kind::Job && self.spec.schedule.is_none())
     }
 }
 
@@ -129,7 +133,7 @@ pub struct Membership {
     pub configs: PinnedConfigs,
     /// The values with which this version was applied.
     pub secrets: PinnedSecrets,
-    /// The entries of `depends_on` that do not count, because a rollback runs no jobs. The specification keeps them, so that it
+    /// The entries of `depends_on` that do not count, because a rollback and a start run no jobs. The specification keeps them, so that it
     /// stays equal to the manifest.
     pub skipped_dependencies: Vec<String>,
     /// The job was replaced or pruned, but its started attempts continue. A user can interrupt them.
@@ -140,4 +144,8 @@ pub struct Membership {
     pub folder_nodes: Vec<NodeId>,
     /// A user has accepted that this version looks for its data at other paths than the last one.
     pub moves_data: bool,
+    /// The data with which a job or a worker has completed, or for which a user has accepted its result.
+    pub data: DataIdentities,
+    /// The replicas come from `ring scale`, and not from the last apply.
+    pub is_scaled: bool,
 }

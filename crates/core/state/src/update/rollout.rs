@@ -67,6 +67,15 @@ pub struct PreviousVersion {
     pub secrets: PinnedSecrets,
     /// See [`Deployment::untested`].
     pub untested: bool,
+    /// See [`crate::ReleaseMember::completed`].
+    pub completed: bool,
+}
+
+impl PreviousVersion {
+    /// A return to it would run finished work again.
+    pub fn runs_once(&self) -> bool {
+        self.completed || (self.spec.kind == Kind::Job && self.spec.schedule.is_none())
+    }
 }
 
 /// A version that was never ready, but may have written to its anonymous volumes. They stay until the next version, and return

@@ -18,9 +18,9 @@ impl Instance {
         }
     }
 
-    /// The instance has finished its slot with the exit code 0.
+    /// The instance has finished its slot with the exit code 0, and is no server.
     pub fn completes_slot(&self, spec: &Specification) -> bool {
-        self.finishes_slot(spec) && self.exit.as_deref().is_some_and(ring_types::ExitStatus::success)
+        !spec.is_server() && self.finishes_slot(spec) && self.exit.as_deref().is_some_and(ring_types::ExitStatus::success)
     }
 }
 
@@ -29,6 +29,16 @@ impl Deployment {
     pub fn is_finished_worker(&self) -> bool {
         let has_result = matches!(self.status, DeploymentStatus::Completed | DeploymentStatus::Failed) && self.exit.is_some();
         self.spec.kind == Kind::Worker && has_result && !self.has_failed_rollout()
+    }
+
+    /// A worker that has done its work and has ended.
+    pub fn is_completed_worker(&self) -> bool {
+        self.is_finished_worker() && self.status == DeploymentStatus::Completed
+    }
+
+    /// A finished job or a completed worker. Only a change of it, or a user who asks for that, runs it again.
+    pub fn is_finished_work(&self) -> bool {
+        self.is_finished_job() || self.is_completed_worker()
     }
 }
 

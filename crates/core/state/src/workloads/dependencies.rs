@@ -4,8 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ring_types::{DeploymentId, Name, Specification};
 
-use crate::State;
 use crate::state::uuid_from;
+use crate::{Deployment, State};
+
+#[derive(Clone, Copy)]
+pub(crate) struct Dependency<'a> {
+    pub(crate) version: &'a Deployment,
+    /// See [`crate::Membership::skipped_dependencies`].
+    pub(crate) is_skipped: bool,
+}
 
 impl State {
     /// Deployments that depend on this name.
@@ -13,6 +20,24 @@ impl State {
         let id = |bytes| DeploymentId(uuid_from(bytes));
         let key = |bytes| (namespace.clone(), name.to_string(), id(bytes));
         self.dependents.range(key(0)..=key(u128::MAX)).map(|(.., id)| *id)
+    }
+
+    /// The current versions of the direct and indirect dependencies, the nearest first.
+    pub(crate) fn all_dependencies<'s>(&'s self, deployment: &'s Deployment) -> Vec<Dependency<'s>> {
+        let (mut found, mut seen) = (Vec::<Dependency<'s>>::new(), BTreeSet::from([deployment.id]));
+        let (mut next, mut position) = (Some(Dependency { version: deployment, is_skipped: false }), 0);
+        while let Some(Dependency { version: dependent, is_skipped }) = next {
+            for name in dependent.spec.depends_on.iter().map(|one| &one.deployment) {
+                let version = Name::new(name).ok().and_then(|name| self.deployment_named(&dependent.spec.namespace, &name));
+                if let Some(version) = version.filter(|version| seen.insert(version.id)) {
+                    let is_skipped = is_skipped || dependent.membership.skipped_dependencies.contains(name);
+                    found.push(Dependency { version, is_skipped });
+                }
+            }
+            next = found.get(position).copied();
+            position += 1;
+        }
+        found
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ring_types::{DeploymentStatus, Goal, InstanceState, Kind, Name, Reason};
 
-use crate::{Deployment, State};
+use crate::{Deployment, KeptFor, State};
 
 impl Deployment {
     /// The job has ended. Its status never changes again, because clients may already have read it. Outdated plans are skipped.
@@ -42,10 +42,12 @@ impl State {
     }
 
     /// The deployment has ended and no instance can run. A worker that was scaled to zero does not count, because its owner may
-    /// scale it again.
+    /// scale it again. Finished work stays while an apply or a dependent needs its result.
     fn is_prunable(&self, deployment: &Deployment) -> bool {
         let stopped_by_check = deployment.status == DeploymentStatus::Error && deployment.reason == Some(Reason::StoppedByCheck);
         let ended = self.is_final(deployment) || stopped_by_check;
-        ended && !self.instances_of(deployment.id).any(|instance| instance.state.is_live())
+        let is_needed =
+            || deployment.is_finished_work() && matches!(self.kept_for(deployment), Some(KeptFor::Release | KeptFor::Dependent));
+        ended && !is_needed() && !self.instances_of(deployment.id).any(|instance| instance.state.is_live())
     }
 }

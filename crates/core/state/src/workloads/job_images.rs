@@ -1,134 +1,76 @@
 //! The jobs that a deployment waits for and that have its tag. They must run the same build, because a migration prepares the data
 //! only for its own.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
+use ring_types::Kind;
 use ring_types::image::without_tag;
-use ring_types::{Kind, Name, NodeId, PullPolicy, ReleaseStatus};
 
-use crate::{Deployment, Instance, State};
-
-/// Length of `sha256:` and the twelve digits that Docker shows.
-const SHORT_DIGEST: usize = 19;
+use super::dependencies::Dependency;
+use crate::{Deployment, State};
 
 impl State {
-    /// The job whose digest the first instance of a deployment takes on this node.
-    pub(crate) fn job_to_follow<'s>(&'s self, deployment: &'s Deployment, node: NodeId) -> Option<&'s Deployment> {
-        if deployment.image_digest.is_some() || names_digest(deployment) {
-            return None;
-        }
-        // Other nodes can have their own build of an image that no registry has.
-        let is_available =
-            |instance: &Instance| instance.image_digest.is_some() && (!instance.local_image || instance.node == node);
-        // An older job, or one that accepts the image of its host, can have a build from before the last push of the user.
-        let is_current = |job: &&Deployment| {
-            job.created_at >= deployment.created_at
-                && !names_digest(job)
-                && tag_of(job) == tag_of(deployment)
-                && job.spec.config.image_pull_policy == deployment.spec.config.image_pull_policy
-        };
-        // A job that was repeated or changed has the build that corrects the others.
-        let jobs = self.jobs_with_image_of(deployment).into_iter().filter(is_current);
-        let newest = jobs.max_by_key(|job| (job.created_at, self.instances_of(job.id).map(|one| one.created_at).min()))?;
-        self.instances_of(newest.id).any(|instance| is_available(instance)).then_some(newest)
+    /// The job that decides the build of a deployment. Among several, it is the one that ran first: a later one can have a build
+    /// for which the others have not run.
+    pub fn job_to_follow<'s>(&'s self, deployment: &'s Deployment) -> Option<&'s Deployment> {
+        self.deciding_job(deployment).map(|job| job.version)
     }
 
-    /// A warning for each job whose last run had another build than this deployment.
-    pub fn build_warnings(&self, deployment: &Deployment) -> Vec<String> {
-        let Some(own) = deployment.image_digest.as_deref().filter(|_| !deployment.deleting) else { return Vec::new() };
-        let (tag, short) =
-            (without_digest(&deployment.spec.image), |digest: &str| digest.chars().take(SHORT_DIGEST).collect::<String>());
-        let warning = |job: &Deployment| {
-            let other = job.image_digest.as_deref().filter(|other| *other != own && !self.is_version_before(deployment, job))?;
-            let (name, other, own, step) = (&job.spec.name, short(other), short(own), self.next_step(deployment, job));
-            Some(format!("its dependency '{name}' last ran with another build of {tag} ({other} instead of {own}); {step}"))
-        };
-        self.jobs_with_image_of(deployment).into_iter().filter_map(warning).collect()
+    fn deciding_job<'s>(&'s self, deployment: &'s Deployment) -> Option<Dependency<'s>> {
+        let first_start = |job: &Deployment| self.instances_of(job.id).map(|one| one.created_at).min();
+        let jobs = self.jobs_with_tag_of(deployment).into_iter().filter(|_| !names_digest(deployment));
+        jobs.min_by_key(|job| (!job.is_skipped, job.version.image_digest.is_none(), first_start(job.version)))
     }
 
-    /// The deployments that start when this name is done, also through other waiting ones.
-    pub fn waiting_dependents(&self, namespace: &Name, name: &Name) -> Vec<&Deployment> {
-        let (mut open, mut seen, mut waiting) = (vec![name], BTreeSet::new(), Vec::new());
-        while let Some(next) = open.pop() {
-            let dependents = self.dependents_of(namespace, next).filter_map(|id| self.deployment(id));
-            for dependent in dependents.filter(|one| !one.released && !one.deleting && seen.insert(one.id)) {
-                open.push(&dependent.spec.name);
-                waiting.push(&**dependent);
-            }
-        }
-        waiting
+    /// The digest that the first instance takes in place of the tag, with the job that is the reason.
+    pub(crate) fn build_to_follow<'s>(&'s self, deployment: &'s Deployment) -> Option<(&'s Deployment, &'s str)> {
+        let job = self.deciding_job(deployment).filter(|_| deployment.image_digest.is_none())?;
+        // After a rollback, the job has the build that was undone.
+        let digest = if job.is_skipped { &deployment.restarted_digest } else { &job.version.image_digest };
+        Some((job.version, digest.as_deref()?))
     }
 
-    /// Whether the job belongs to a later version. A version must suit the data of the next one, both while it still serves and
-    /// after a rollback.
-    fn is_version_before(&self, deployment: &Deployment, job: &Deployment) -> bool {
-        let releases = job.membership.release.iter().flat_map(|name| self.releases_named(&job.spec.namespace, name));
-        let mut runs = releases.filter(|one| one.status == ReleaseStatus::Succeeded).filter_map(|one| one.member(&job.spec.name));
-        if runs.any(|run| run.image_digest == deployment.image_digest) {
-            return true;
-        }
-        if !self.instances_of(deployment.id).any(|instance| instance.created_at < job.created_at) {
-            return had_build_of(job, deployment) && had_build_of(deployment, job);
-        }
-        let has_succeeded = self.instances_of(job.id).any(|instance| instance.exit.as_ref().is_some_and(|exit| exit.success()));
-        had_build_of(job, deployment) || !has_succeeded || deployment.is_finished_job() || self.child_of(deployment).is_some()
-    }
-
-    /// A repetition helps only if it asks a registry.
-    fn next_step(&self, deployment: &Deployment, job: &Deployment) -> String {
-        let both = [job, deployment];
-        if both.into_iter().any(names_digest) || tag_of(job) != tag_of(deployment) {
-            return "if they need the same one, apply both together with the same image; with --images-from, first in the source"
-                .to_owned();
-        }
-        if both.iter().any(|one| one.spec.config.image_pull_policy != PullPolicy::Always) {
-            return "a node can keep an older build, so apply both with the pull policy Always, or with a new tag".to_owned();
-        }
-        if both.iter().any(|one| self.instances_of(one.id).any(|instance| instance.local_image)) {
-            return "each node has its own build, so store one with `ring image push` and apply both with it".to_owned();
-        }
-        let repeat = |one: &Deployment| {
-            let verb = if one.spec.kind == Kind::Job { "rerun" } else { "restart" };
-            format!("ring deployment {verb} {}/{} --wait", one.spec.namespace, one.spec.name)
-        };
-        // The next run of a schedule resolves the tag anyway.
-        let commands: Vec<_> = both.into_iter().filter(|one| one.run.is_none()).map(repeat).collect();
-        format!("to give both the current one, run: {}", commands.join(" && "))
-    }
-
-    /// Includes indirect dependencies. Omits jobs that have not resolved the tag.
-    fn jobs_with_image_of<'s>(&'s self, deployment: &'s Deployment) -> Vec<&'s Deployment> {
-        let spec = &deployment.spec;
-        let Some(tag) = tag_of(deployment).filter(|_| !spec.depends_on.is_empty()) else { return Vec::new() };
-        let (mut open, mut seen, mut jobs) = (VecDeque::from([deployment]), BTreeSet::from([deployment.id]), Vec::new());
-        while let Some(next) = open.pop_front() {
-            let names = next.spec.depends_on.iter().map(|one| &one.deployment);
-            let counted = names.filter(|name| !next.membership.skipped_dependencies.contains(name));
-            let found = counted.filter_map(|name| self.deployment_named(&spec.namespace, &Name::new(name).ok()?));
-            for dependency in found.filter(|dependency| seen.insert(dependency.id)) {
-                open.push_back(dependency);
-                let ends = dependency.spec.kind == Kind::Job || dependency.is_finished_worker();
-                let is_related = || tag_of(dependency) == Some(tag) || self.share_builds(deployment, dependency);
-                if ends && dependency.image_digest.is_some() && dependency.spec.runtime == spec.runtime && is_related() {
-                    jobs.push(&**dependency);
-                }
-            }
-        }
+    /// The direct and indirect dependencies that end, and that have the tag of this deployment.
+    pub(crate) fn jobs_with_tag_of<'s>(&'s self, deployment: &'s Deployment) -> Vec<Dependency<'s>> {
+        let Some(tag) = tag_of(deployment) else { return Vec::new() };
+        let mut jobs = self.jobs_before(deployment);
+        jobs.retain(|job| tag_of(job.version) == Some(tag));
         jobs
     }
 
-    /// `build` stores one image under the name of each service, so only a digest that both names have shows the relation. One apply
-    /// that has given them different builds shows the opposite.
+    fn jobs_before<'s>(&'s self, deployment: &'s Deployment) -> Vec<Dependency<'s>> {
+        let mut jobs = self.all_dependencies(deployment);
+        jobs.retain(|Dependency { version, .. }| {
+            (version.spec.kind == Kind::Job || version.is_completed_worker()) && version.spec.runtime == deployment.spec.runtime
+        });
+        jobs
+    }
+
+    /// The jobs that should have run with the build that a new version names by its digest, and have not.
+    pub(crate) fn jobs_without_build_of<'s>(&'s self, new: &'s Deployment) -> Vec<&'s Deployment> {
+        let Some((_, digest)) = new.spec.image.split_once('@') else { return Vec::new() };
+        let is_related = |job: &&Deployment| (tag_of(new).is_some() && tag_of(job) == tag_of(new)) || self.share_builds(new, job);
+        let has_other = |job: &&Deployment| job.image_digest.is_some() && !self.has_run_build(job, digest);
+        let jobs = self.jobs_before(new).into_iter().map(|job| job.version).filter(is_related).filter(has_other);
+        if self.has_run_build(new, digest) { Vec::new() } else { jobs.collect() }
+    }
+
+    /// Whether this version or an earlier one had a build. A version must suit the data of the next one, so it may return.
+    fn has_run_build(&self, version: &Deployment, digest: &str) -> bool {
+        let releases = version.membership.release.iter().flat_map(|name| self.releases_named(&version.spec.namespace, name));
+        let members = releases.filter_map(|release| release.member(&version.spec.name)).map(|member| &member.image_digest);
+        let previous = version.previous.iter().map(|previous| &previous.image_digest);
+        let own = [&version.image_digest, &version.restarted_digest];
+        members.chain(previous).chain(own).any(|known| known.as_deref() == Some(digest))
+    }
+
+    /// `build` stores one image under the name of each service, so only a digest that both names have shows the relation.
     fn share_builds(&self, deployment: &Deployment, job: &Deployment) -> bool {
         let Some((own, other)) = deployment.spec.stored_image().zip(job.spec.stored_image()) else { return false };
         let digests = |name| self.images_named(&job.spec.namespace, name).map(|image| &image.contents.digest);
         let others: BTreeSet<_> = digests(&other.name).collect();
-        own.name != other.name && deployment.created_at != job.created_at && digests(&own.name).any(|one| others.contains(one))
+        own.name != other.name && digests(&own.name).any(|one| others.contains(one))
     }
-}
-
-fn had_build_of(one: &Deployment, other: &Deployment) -> bool {
-    one.previous.as_ref().is_some_and(|old| old.image_digest == other.image_digest)
 }
 
 fn names_digest(deployment: &Deployment) -> bool {

@@ -14,7 +14,7 @@ fn migrate(command: &str) -> Specification {
 }
 
 fn after_migration(spec: Specification) -> Specification {
-    let dependency = DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed };
+    let dependency = DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed, restart: false };
     Specification { depends_on: vec![dependency], ..spec }
 }
 

@@ -53,57 +53,52 @@ fn a_version_keeps_its_image_and_rollbacks_return_to_it() {
 }
 
 #[test]
-fn a_worker_with_a_later_push_than_its_job_gets_a_warning() {
+fn a_worker_with_a_later_push_than_its_job_is_refused() {
     for (tag, name) in [("latest", "ring.internal/web"), ("1", "ring.internal/web:1")] {
         let mut world = World::new();
         let image = |number| format!("{name}@{}", digest(number));
         push(&mut world, tag, 1);
         world.apply(1, Specification { runtime: RuntimeKind::Docker, image: image(1), ..common::job("migrate") });
         push(&mut world, tag, 2);
-        let depends_on = vec![DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed }];
-        world.apply(2, Specification { image: image(2), depends_on, ..running("w", tag) });
-        let warnings = world.state.build_warnings(&world.current("w"));
-        assert!(matches!(&warnings[..], [only] if only.contains("with the same image")), "{warnings:?}");
+        let depends_on =
+            vec![DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed, restart: false }];
+        let worker = Specification { depends_on, ..running("w", tag) };
+        assert!(is_refused(&mut world, 2, Specification { image: image(2), ..worker.clone() }));
+        // Without a digest, it takes that of the job at its start.
+        assert!(!is_refused(&mut world, 3, worker));
+        assert_eq!(world.current("w").image_digest, None);
     }
 }
 
 /// A job and its worker with this build, each under its own name as `build` stores it.
 fn built(world: &mut World, number: u32) -> [Specification; 2] {
-    let depends_on = vec![DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed }];
+    let depends_on =
+        vec![DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed, restart: false }];
     [common::job("migrate"), Specification { depends_on, ..common::worker("w", 1) }].map(|spec| {
         push_as(world, spec.name.as_str(), "latest", number);
         Specification { runtime: RuntimeKind::Docker, image: format!("ring.internal/{}@{}", spec.name, digest(number)), ..spec }
     })
 }
 
-fn warnings(world: &World) -> usize {
-    world.state.build_warnings(&world.current("w")).len()
+fn is_refused(world: &mut World, id: u128, spec: Specification) -> bool {
+    let request = ring_state::ApplyDeployment::new(deployment_id(id), std::sync::Arc::new(spec));
+    match world.run(Command::apply_deployments(vec![request])) {
+        ring_state::Reply::Refused(refusal) => refusal.to_string().contains("apply both together"),
+        _ => false,
+    }
 }
 
 #[test]
-fn each_build_of_a_worker_that_its_job_has_not_run_gets_a_warning() {
+fn each_build_of_a_worker_that_its_job_has_not_run_is_refused() {
     let mut world = World::new();
     for number in 1..=2 {
         let both = built(&mut world, number);
         world.succeeded(&both);
     }
-    for (number, warned) in [(3, 1), (4, 1), (1, 0), (2, 0)] {
+    for (number, refused) in [(3, true), (4, true), (1, false), (2, false)] {
         let [_, worker] = built(&mut world, number);
-        world.apply(u128::from(number), worker);
-        assert_eq!(warnings(&world), warned, "build {number}");
+        assert_eq!(is_refused(&mut world, u128::from(number), worker), refused, "build {number}");
     }
-}
-
-#[test]
-fn a_waiting_worker_gets_a_warning_when_only_its_job_is_corrected() {
-    let mut world = World::new();
-    let both = built(&mut world, 1);
-    world.release(&both);
-    let [job, _] = built(&mut world, 2);
-    world.apply(1, job);
-    assert_eq!(warnings(&world), 1);
-    let waiting = world.state.waiting_dependents(&name("ns"), &name("migrate"));
-    assert!(matches!(waiting[..], [only] if only.id == world.current("w").id));
 }
 
 #[test]
@@ -111,7 +106,7 @@ fn different_builds_in_one_apply_are_intended() {
     let mut world = World::new();
     let ([job, _], [_, worker]) = (built(&mut world, 1), built(&mut world, 2));
     world.release(&[job, worker]);
-    assert_eq!(warnings(&world), 0);
+    assert_eq!(world.current("w").image_digest, Some(digest(2)));
 }
 
 #[test]

@@ -27,6 +27,8 @@ pub enum ConsequenceKind {
     ValueEmptied,
     /// A release lacks one of the files of the last one.
     FileOmitted,
+    /// A job keeps a result from before its data was replaced.
+    JobSkipped,
     /// Clients no longer reach a service at its address.
     AddressMoved,
     /// A service stops before its replacement is ready.
@@ -42,6 +44,7 @@ words!(ConsequenceKind {
     BackupRemoved = "backup-removed",
     ValueEmptied = "value-emptied",
     FileOmitted = "file-omitted",
+    JobSkipped = "job-skipped",
     AddressMoved = "address-moved",
     Downtime = "downtime",
 });

@@ -72,6 +72,8 @@ pub enum DeploymentStatus {
     InsufficientResources,
     /// Any other problem. The message describes it.
     Error,
+    /// No instance of the worker runs, and ring restarts one that has crashed.
+    Restarting,
 }
 
 words!(DeploymentStatus {
@@ -89,9 +91,15 @@ words!(DeploymentStatus {
     FileSystemError = "file_system_error",
     InsufficientResources = "insufficient_resources",
     Error = "error",
+    Restarting = "restarting",
 });
 
 impl DeploymentStatus {
+    /// True if instances run, or are going to without the removal of an obstacle.
+    pub const fn is_active(self) -> bool {
+        matches!(self, Self::Pending | Self::Creating | Self::Restarting | Self::Running)
+    }
+
     /// True if the status does not change without a request.
     pub const fn is_final(self) -> bool {
         matches!(self, Self::Completed | Self::Failed | Self::CrashLoopBackOff)

@@ -57,6 +57,9 @@ pub struct CheckSpec {
     /// Time between probes within `start_period`, until one has passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_interval: Option<Span>,
+    /// The manifest has no `readiness`. Unless another check has it, an instance gets requests only while this one passes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub implicit_readiness: bool,
 }
 
 impl CheckSpec {
@@ -85,7 +88,18 @@ impl From<HealthCheck> for CheckSpec {
             CheckKind::Http { url } => Probe::Http { url },
             CheckKind::Command { command } => Probe::Command { command },
         };
-        Self { kind, interval, timeout, threshold, on_failure, readiness, min_healthy_time, start_period, start_interval: None }
+        Self {
+            kind,
+            interval,
+            timeout,
+            threshold,
+            on_failure,
+            readiness,
+            min_healthy_time,
+            start_period,
+            start_interval: None,
+            implicit_readiness: false,
+        }
     }
 }
 

@@ -43,6 +43,9 @@ words!(Prerequisite { Completed = "completed", Running = "running", Started = "s
 pub struct DependencySpec {
     pub deployment: String,
     pub condition: Prerequisite,
+    /// Each new version of the dependency restarts the worker.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restart: bool,
 }
 
 impl From<Dependency> for DependencySpec {
@@ -51,12 +54,12 @@ impl From<Dependency> for DependencySpec {
             DependencyCondition::Completed => Prerequisite::Completed,
             DependencyCondition::Running => Prerequisite::Running,
         };
-        Self { deployment, condition }
+        Self { deployment, condition, restart: false }
     }
 }
 
 impl From<DependencySpec> for Dependency {
-    fn from(DependencySpec { deployment, condition }: DependencySpec) -> Self {
+    fn from(DependencySpec { deployment, condition, .. }: DependencySpec) -> Self {
         let condition = match condition {
             Prerequisite::Completed => DependencyCondition::Completed,
             Prerequisite::Running | Prerequisite::Started | Prerequisite::Deployed => DependencyCondition::Running,

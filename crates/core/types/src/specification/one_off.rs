@@ -63,7 +63,10 @@ impl Specification {
     pub fn one_off_job(&self, own: &Self, options: OneOffOptions) -> Self {
         let OneOffOptions { stdin, tty, with_data, memory } = options;
         let mut job = self.inherited_settings(&own.name);
-        (job.command, job.timeout) = (own.command.clone(), own.timeout.or(Some(OneOff::TIMEOUT)));
+        // As in Docker, another entrypoint drops the command.
+        let repeats = own.command.is_empty() && own.process.entrypoint.is_none();
+        job.command.clone_from(if repeats { &self.command } else { &own.command });
+        job.timeout = own.timeout.or(Some(OneOff::TIMEOUT));
         job.environment.extend(own.environment.clone());
         // A shell has replaced the variables of an option, so each value can come from one.
         job.mark_private(own.environment.keys().map(|name| crate::ValuePlace::Variable(name).to_string()));

@@ -144,7 +144,7 @@ pub struct Specification {
     /// Host names and ports that ingress nodes forward to the instances.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<RouteDefinition>,
-    /// The pace of rolling updates. With it, a worker also has them without health checks.
+    /// The pace of rolling updates. With it, a single replica also has them without health checks and routes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update: Option<UpdatePolicy>,
     #[serde(default, skip_serializing_if = "LogPolicy::is_default")]
@@ -281,6 +281,30 @@ impl Specification {
     /// True if a health check decides about readiness.
     pub fn is_gated(&self) -> bool {
         self.health_checks.iter().any(|check| check.readiness)
+    }
+
+    /// An instance of this worker gets no requests before its checks have passed.
+    pub fn waits_for_checks(&self) -> bool {
+        self.kind == Kind::Worker && self.health_checks.iter().any(|check| check.readiness || check.implicit_readiness)
+    }
+
+    /// A worker with clients. It has no work that could end, so each exit is a failure.
+    pub fn is_server(&self) -> bool {
+        self.kind == Kind::Worker && !(self.ports.is_empty() && self.routes.is_empty())
+    }
+
+    /// A worker that can be a step such as a migration. Compose restarts no service by default, so a step looks like a server
+    /// without ports. Each service has the check of its image, so that one is no sign of a server.
+    pub fn may_be_step(&self) -> bool {
+        let has_own_check = self.health_checks.iter().any(|check| check.kind != Probe::Image);
+        self.kind == Kind::Worker && self.restart_on != RestartOn::Always && !self.is_server() && !has_own_check
+    }
+
+    /// Other contents of this config are a new version.
+    pub fn rolls_for(&self, config: &str) -> bool {
+        let rolls = |mount: &MountSpec| mount.kind == VolumeKind::Config && mount.rollout_on_change && mount.source == config;
+        // Each run of a schedule reads the current contents.
+        self.schedule.is_none() && self.volumes.iter().any(rolls)
     }
 
     /// Whether an instance or a route reads this secret.

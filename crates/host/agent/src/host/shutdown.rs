@@ -122,7 +122,8 @@ mod tests {
                 "image",
             )
         };
-        let depends_on = vec![DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed }];
+        let depends_on =
+            vec![DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed, restart: false }];
         let (web, db) = (Specification { depends_on, ..worker("shop", "web") }, worker("shop", "db"));
         assert!(needs(&web, &db) && !needs(&db, &web));
         assert!(!needs(&web, &web) && !needs(&web, &worker("blog", "db")));

@@ -21,6 +21,7 @@ pub(crate) fn command() -> CheckSpec {
         min_healthy_time: Span::ZERO,
         start_period: Span::ZERO,
         start_interval: None,
+        implicit_readiness: false,
     }
 }
 

@@ -38,6 +38,7 @@ fn tcp(port: u16) -> CheckSpec {
         min_healthy_time: Span::ZERO,
         start_period: Span::ZERO,
         start_interval: None,
+        implicit_readiness: false,
     }
 }
 

@@ -247,7 +247,7 @@ impl Sim {
         let on = on[self.rng.range(0, 4) as usize].clone();
         let condition =
             if on.starts_with("job") && self.rng.chance(70) { Prerequisite::Completed } else { Prerequisite::Running };
-        if on == name { Vec::new() } else { vec![DependencySpec { deployment: on, condition }] }
+        if on == name { Vec::new() } else { vec![DependencySpec { deployment: on, condition, restart: false }] }
     }
 
     /// Returns a readiness check, another check, or both.
@@ -278,6 +278,7 @@ pub(crate) fn readiness_check() -> CheckSpec {
         min_healthy_time: Span(1000),
         start_period: Span::ZERO,
         start_interval: None,
+        implicit_readiness: false,
     }
 }
 

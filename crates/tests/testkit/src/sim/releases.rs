@@ -97,7 +97,8 @@ fn target(if_release: Option<u64>) -> Result<ReleaseTarget, String> {
 }
 
 fn worker(text: &str, image: String, replicas: u32, update: UpdatePolicy) -> Result<Specification, String> {
-    let depends_on = vec![DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed }];
+    let depends_on =
+        vec![DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed, restart: false }];
     let health_checks = vec![readiness_check()];
     let job = job_spec(text)?;
     let mut spec = Specification::new(job.namespace, job.name, Kind::Worker, job.runtime, &image);
@@ -214,6 +215,7 @@ impl Sim {
             rollout_deadline: self.chaos.then_some(SHORT_DEADLINE),
             secrets: Vec::new(),
             files: Vec::new(),
+            spared: Vec::new(),
             watch: Span::ZERO,
             partial: false,
         }))

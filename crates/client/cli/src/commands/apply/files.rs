@@ -110,7 +110,7 @@ impl ManifestArgs {
             loaded,
             folder: files.folder,
             has_given_namespace: namespace.is_some(),
-            is_partial: !self.services.is_empty(),
+            named: self.services.clone(),
         }))
     }
 

@@ -35,8 +35,8 @@ pub(crate) struct ComposeProject {
     pub(super) folder: PathBuf,
     /// The command names the namespace.
     pub(super) has_given_namespace: bool,
-    /// The command names single services.
-    pub(super) is_partial: bool,
+    /// The services that the command names. Empty for the whole project.
+    pub(super) named: Vec<String>,
 }
 
 /// Identifies a deployment or a secret. A label does not, because a merge can change it.

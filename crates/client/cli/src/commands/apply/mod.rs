@@ -71,7 +71,7 @@ pub(crate) struct ApplyArgs {
     /// Replace deployments immediately: without a rolling update, and without waiting for a running job
     #[arg(long)]
     force: bool,
-    /// Run unchanged jobs again if they have finished
+    /// Run unchanged jobs again if they have finished, and workers that have completed
     #[arg(long, conflicts_with = "dry_run")]
     rerun: bool,
     #[command(flatten)]
@@ -113,7 +113,7 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
     }
     let mut options = ApplyOptions::default();
     (options.force, options.note, options.if_release) = (args.force, args.note.clone(), args.if_release);
-    let options = args.release.prepare(&mut loaded, options)?;
+    let mut options = args.release.prepare(&mut loaded, options)?;
     if args.offline {
         prepare::offline(&mut loaded).await?;
         print_request(&args, &loaded)?;
@@ -128,6 +128,8 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
         print_request(&args, &loaded)?;
         return dry_run(&client, &loaded, &options, format.unwrap_or_default()).await;
     }
+    // The plan of the preparation must know that the jobs run again.
+    options.rerun = args.rerun;
     prepare::for_apply(&client, &mut loaded, &options, builds).await?;
     // The preparation has taken over Ctrl-C, so the signal no longer ends the process.
     let handles_interrupt = prepare::has_local_work(&loaded);
@@ -171,9 +173,7 @@ async fn send(
 ) -> Result<ApplyReply, CliError> {
     prepare::secrets::add(client, loaded, options).await?;
     print_request(args, loaded)?;
-    let mut options = options.clone();
-    options.rerun = args.rerun;
-    let reply = release::apply(client, loaded, &options).await;
+    let reply = release::apply(client, loaded, options).await;
     // Later plans need no values.
     loaded.manifest.secret_values.clear();
     reply
@@ -340,13 +340,13 @@ fn outdated_warning(outdated: &Outdated) -> String {
 async fn wait_started(client: &Client, groups: DeploymentGroups, limit: Option<Span>) -> Result<Waited, CliError> {
     let timeout = limit.map_or(START_TIMEOUT, Span::duration);
     let wait = Wait { client, until: Until::Started, timeout: Some(timeout) };
-    let WaitEnd { deployments: started, failure, warnings, .. } = if limit.is_some() {
+    let WaitEnd { deployments: started, failure, .. } = if limit.is_some() {
         wait.observe(groups.active, JobOutput::none(), None).await?
     } else {
         observe_queued(&wait, groups.active).await?
     };
     let deployments = started.iter().chain(&groups.stopped).chain(&groups.finished).cloned().collect();
-    let end = WaitEnd { deployments, warnings, ..WaitEnd::default() };
+    let end = WaitEnd { deployments, ..WaitEnd::default() };
     match failure {
         None => {}
         Some(CliError::WaitFailed { message, details, exit: Exit::TimedOut, .. }) if limit.is_none() => {

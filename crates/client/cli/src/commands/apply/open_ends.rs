@@ -1,16 +1,10 @@
 //! Warns about workers that a wait has counted as servers, although they can be tasks that still have to end.
 
 use ring_api::model::Deployment;
-use ring_types::{DeploymentStatus, Kind, RestartOn, Specification};
+use ring_types::{DeploymentStatus, Specification};
 
 use super::loaded::{FullName, LoadedManifest};
 use crate::output::print_warning;
-
-/// Compose does not restart a service by default, so a migration and a server without ports look the same.
-fn may_be_task(spec: &Specification) -> bool {
-    let serves = !spec.ports.is_empty() || !spec.routes.is_empty() || spec.health_checks.iter().any(|check| check.readiness);
-    spec.kind == Kind::Worker && spec.restart_on != RestartOn::Always && !serves
-}
 
 /// `ended` has the state at the end of a successful wait.
 pub(super) fn warn(loaded: &LoadedManifest, ended: &[Deployment]) {
@@ -18,7 +12,7 @@ pub(super) fn warn(loaded: &LoadedManifest, ended: &[Deployment]) {
         let name = FullName::of(spec);
         ended.iter().any(|one| name.is(&one.namespace, &one.name) && one.status == DeploymentStatus::Running && one.replicas > 0)
     };
-    let names: Vec<_> = loaded.specs().filter(|spec| may_be_task(spec)).filter(runs).map(|spec| spec.name.as_str()).collect();
+    let names: Vec<_> = loaded.specs().filter(|spec| spec.may_be_step()).filter(runs).map(|spec| spec.name.as_str()).collect();
     if names.is_empty() {
         return;
     }

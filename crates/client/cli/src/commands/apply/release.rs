@@ -38,7 +38,8 @@ impl ReleaseArgs {
         if let Some(name) = &self.release {
             set_name(&mut loaded.manifest, name)?;
         }
-        (options.prune, options.partial) = (self.prune, loaded.project.as_ref().is_some_and(|project| project.is_partial));
+        (options.prune, options.partial) = (self.prune, loaded.project.as_ref().is_some_and(|project| !project.named.is_empty()));
+        options.spared = loaded.project.iter().flat_map(|project| &project.loaded.inactive).cloned().collect();
         if options.prune && options.partial {
             return Err(CliError::Usage("--prune needs the whole project: omit it, or name no service".to_owned()));
         }
@@ -76,7 +77,6 @@ fn set_name(manifest: &mut Manifest, name: &Name) -> Result<(), CliError> {
 pub(crate) async fn apply(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions) -> Result<ApplyReply, CliError> {
     let options = &with_local_facts(loaded, options);
     let mut reply = client.apply_with(&loaded.manifest.to_json(), &loaded.queue_order(), options).await?;
-    omit_other_profiles(loaded, reply.release.as_mut());
     for applied in &mut reply.deployments {
         add_local_warnings(loaded, &applied.label, &mut applied.warnings);
     }
@@ -86,7 +86,6 @@ pub(crate) async fn apply(client: &Client, loaded: &LoadedManifest, options: &Ap
 pub(crate) async fn plan(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions) -> Result<PlanReply, CliError> {
     let options = &with_local_facts(loaded, options);
     let mut plan = client.plan_with(&loaded.manifest.to_json(), &loaded.queue_order(), options).await?;
-    omit_other_profiles(loaded, plan.release.as_mut());
     for planned in &mut plan.deployments {
         add_local_warnings(loaded, &planned.label, &mut planned.warnings);
         // The server cannot know that an apply stores these secrets too.
@@ -111,13 +110,6 @@ fn with_local_facts(loaded: &LoadedManifest, options: &ApplyOptions) -> ApplyOpt
         options.unset.extend(own.map(|(_, field)| format!("{}:{field}", entry.label)));
     }
     options
-}
-
-/// The services of other profiles have not left the Compose file.
-fn omit_other_profiles(loaded: &LoadedManifest, release: Option<&mut AppliedRelease>) {
-    if let (Some(project), Some(release)) = (&loaded.project, release) {
-        release.left.retain(|one| one.effect != ReleaseEffect::Kept || !project.loaded.inactive.contains(&one.name));
-    }
 }
 
 /// The line about the release, and one for each object that has left the manifest.

@@ -71,11 +71,8 @@ pub(super) fn print_result(format: Option<Format>, reply: &ApplyReply, end: &Wai
     let ended = &end.deployments;
     // A job that runs again has a new id.
     let state = |applied: &Applied| ended.iter().find(|one| one.namespace == applied.namespace && one.name == applied.name);
-    let mut all = reply.deployments.clone();
-    for (name, warning) in &end.warnings {
-        all.iter_mut().filter(|applied| full_name(applied) == *name).for_each(|applied| applied.warnings.push(warning.clone()));
-    }
-    let deployments: Vec<_> = all.iter().map(|applied| AppliedDeployment { applied, deployment: state(applied) }).collect();
+    let deployments: Vec<_> =
+        reply.deployments.iter().map(|applied| AppliedDeployment { applied, deployment: state(applied) }).collect();
     let page = if format == Format::Name {
         Page::of_view(&ListView(deployments), format)?
     } else {

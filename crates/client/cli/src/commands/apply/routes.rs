@@ -20,8 +20,8 @@ pub(super) async fn print_routes(client: &Client, manifest: &Manifest, print_lin
             let rules = if rules.is_empty() { rules } else { format!(" ({rules})") };
             print_line(&format!("route {} -> {target}{rules}", url(route)))?;
         }
-        if !spec.is_gated() && spec.routes.iter().any(|route| route.redirect.is_none()) {
-            print_note(&format!("hint: {name} can get requests before it is ready; add a health check with readiness: true"));
+        if !spec.waits_for_checks() && spec.routes.iter().any(|route| route.redirect.is_none()) {
+            print_note(&format!("hint: {name} can get requests before it is ready; add a health check"));
         }
     }
     if !published.is_empty()

@@ -10,7 +10,7 @@ use super::result::full_name;
 use crate::commands::explain::{exit_summary, summary};
 use crate::commands::wait::WaitTarget;
 use crate::error::CliError;
-use crate::output::{print_note, print_warning};
+use crate::output::print_note;
 use crate::resolve::Named;
 use crate::time::format_time;
 
@@ -51,7 +51,7 @@ pub(super) async fn group(client: &Client, applied: &[Applied]) -> Result<Deploy
             }
             (Kind::Worker, DeploymentStatus::Completed) => {
                 let name = deployment.full_name();
-                print_warning(&format!(
+                print_note(&format!(
                     "{name} has exited with code 0, and an unchanged apply does not start it again\nhint: start it with: ring start {name}"
                 ));
                 groups.active.push(watched);

@@ -14,11 +14,11 @@ pub(crate) async fn show(client: &Client, deployment: Deployment, format: Format
     Ok(Reply::view(DeploymentView { deployment, canary }, format).warn(warnings))
 }
 
-/// The warnings are those of the deployment, and one if the canary cannot be read.
+/// There is a warning if the canary cannot be read.
 pub(crate) async fn canary_and_warnings(client: &Client, deployment: &Deployment) -> (Option<Canary>, Vec<String>) {
     let is_updated = deployment.conditions.contains(&Condition::RollingOut);
     let found = if is_updated { client.canaries(Some(&deployment.namespace)).await } else { Ok(Vec::new()) };
     let warning = found.as_ref().err().map(|error| format!("the canary is unknown: {error}"));
     let canary = found.unwrap_or_default().into_iter().find(|one| [one.canary.id, one.previous.id].contains(&deployment.id));
-    (canary, deployment.warnings.texts().into_iter().chain(warning).collect())
+    (canary, warning.into_iter().collect())
 }

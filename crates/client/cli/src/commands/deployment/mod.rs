@@ -58,7 +58,7 @@ pub(crate) enum DeploymentCommand {
     /// Start stopped workers, or slots that wait for their data
     Start(start::Start),
     /// Restart a worker, one instance at a time where possible
-    Restart(replacement::ReplacementArgs),
+    Restart(restart::Restart),
     /// Run a finished job again, with the same specification
     Rerun(rerun::Rerun),
     /// Cancel a running update or canary, or return to the previous version

@@ -7,11 +7,10 @@ use ring_types::{DeploymentStatus, Kind, Span};
 
 use super::indexes::check_parallel;
 use super::lookup::DeploymentArg;
-use crate::commands::apply::image_tags::has_tag;
 use crate::commands::scheduled::start_hint;
 use crate::commands::wait::{WaitTarget, wait_for_jobs};
 use crate::error::CliError;
-use crate::output::{Reply, print_data, print_warning};
+use crate::output::{Reply, print_data};
 use crate::resolve::Named;
 use crate::time::parse_duration;
 
@@ -42,13 +41,12 @@ pub(crate) async fn run(client: &Client, args: Rerun) -> Result<Reply, CliError>
     }
     let reply = if args.failed {
         check_parallel(&job, "omit --failed")?;
-        let reply = client.rerun_failed(job.id).await?;
-        mixed_builds(&job).inspect(|warning| print_warning(warning));
-        reply
+        client.rerun_failed(job.id).await?
     } else {
         rerun_job(client, &job).await?
     };
-    let watched: Vec<WaitTarget> = reply.deployments.iter().map(|one| (one.id, job.full_name())).collect();
+    let watched: Vec<WaitTarget> =
+        reply.deployments.iter().map(|one| (one.id, format!("{}/{}", one.namespace, one.name))).collect();
     for (id, name) in &watched {
         print_data(&format!("deployment {name} runs again (id {id})"))?;
     }
@@ -56,17 +54,6 @@ pub(crate) async fn run(client: &Client, args: Rerun) -> Result<Reply, CliError>
         return Ok(Reply::default());
     }
     wait_for_jobs(client, watched, args.logs, args.timeout).await
-}
-
-/// Only a node resolves the tag, so the client cannot know whether it has moved.
-fn mixed_builds(job: &Deployment) -> Option<String> {
-    let (name, image) = (job.full_name(), &job.image);
-    (!image.is_empty() && has_tag(image)).then(|| {
-        format!(
-            "if {image} has moved, these indexes and the dependents of {name} get a build that the completed indexes have not run\n\
-             hint: afterwards, run all indexes with: ring deployment rerun {name}"
-        )
-    })
 }
 
 /// Runs a finished job again, with the same specification.
@@ -82,18 +69,4 @@ async fn rerun_job(client: &Client, job: &Deployment) -> Result<ApplyReply, CliE
         return Err(rejected(format!("job '{name}' has not finished: it is {}", job.status), hint));
     }
     Ok(client.restart_deployment(job.id).await?)
-}
-
-#[cfg(test)]
-mod tests {
-
-    use super::*;
-    use crate::commands::fixtures;
-
-    #[test]
-    fn only_a_tag_can_give_the_failed_indexes_another_build() {
-        let warning = |image: &str| mixed_builds(&Deployment { image: image.to_owned(), ..fixtures::job() });
-        assert!(warning("app:1").unwrap().ends_with("ring deployment rerun production/migrate"));
-        assert_eq!((warning("app@sha256:ab"), warning("")), (None, None));
-    }
 }

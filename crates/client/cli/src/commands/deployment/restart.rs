@@ -1,5 +1,6 @@
 //! `ring deployment restart`: replaces all instances of a worker.
 
+use clap::Args;
 use ring_api::client::Client;
 use ring_types::Kind;
 
@@ -9,7 +10,16 @@ use crate::error::CliError;
 use crate::output::Reply;
 use crate::resolve::Named;
 
-pub(crate) async fn run(client: &Client, args: ReplacementArgs) -> Result<Reply, CliError> {
+#[derive(Debug, Args)]
+pub(crate) struct Restart {
+    #[command(flatten)]
+    replacement: ReplacementArgs,
+    /// First run the jobs with the same tag in depends_on again; without this, the worker keeps their build
+    #[arg(long)]
+    rerun: bool,
+}
+
+pub(crate) async fn run(client: &Client, Restart { replacement: args, rerun }: Restart) -> Result<Reply, CliError> {
     let deployment = args.deployment.find(client).await?;
     if deployment.options.schedule.is_some() {
         let message = format!("deployment '{}' is a scheduled job, which has no instances", deployment.full_name());
@@ -24,6 +34,7 @@ pub(crate) async fn run(client: &Client, args: ReplacementArgs) -> Result<Reply,
             hint,
         });
     }
-    let reply = client.restart_deployment(deployment.id).await?;
+    let reply =
+        if rerun { client.restart_after_jobs(deployment.id).await? } else { client.restart_deployment(deployment.id).await? };
     report_replacement(client, &args, reply, &[]).await
 }

@@ -315,7 +315,8 @@ mod tests {
     #[test]
     fn a_dependency_runs_and_its_dependent_starts() {
         let migrate = Deployment { status: DeploymentStatus::Running, ..job() };
-        let depends_on = vec![DependencySpec { deployment: "migrate".into(), condition: Prerequisite::Completed }];
+        let depends_on =
+            vec![DependencySpec { deployment: "migrate".into(), condition: Prerequisite::Completed, restart: false }];
         let starts = Deployment { status: DeploymentStatus::Creating, depends_on, ..worker() };
         let waits = Deployment {
             status: DeploymentStatus::Pending,

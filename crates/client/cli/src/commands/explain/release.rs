@@ -39,8 +39,10 @@ fn continue_hint(release: &Release) -> String {
 
 /// The last line of a successful wait.
 pub(crate) fn succeeded(release: &Release) -> String {
-    let watched = release.watched_until.filter(|_| release.number > 1);
-    let watch = watched.map(|until| format!("; ring rolls it back if a changed worker fails before {}", format_time(until)));
+    let rolls_back = release.number > 1 && release.on_failure == OnReleaseFailure::Rollback;
+    let watched = release.watched_until.filter(|until| rolls_back && ring_support::now() < *until);
+    let watch =
+        watched.map(|until| format!("; ring rolls it back if a changed worker or a route fails before {}", format_time(until)));
     format!("{} succeeded{}", release_title(release), watch.unwrap_or_default())
 }
 

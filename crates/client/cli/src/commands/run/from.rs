@@ -21,7 +21,11 @@ use crate::resolve::Named;
 
 pub(super) async fn run(client: &Client, reference: &str, args: &Run) -> Result<Reply, CliError> {
     let terminal = exec_session::terminal_size(args.from.tty)?;
-    let source = find_serving(client, args.namespace.as_ref().map(Name::as_str), reference).await?;
+    let source = find_serving(client, args.namespace.as_ref().map(Name::as_str), reference).await.inspect_err(|error| {
+        if matches!(error, CliError::NotFound { near: None, .. }) {
+            print_note(&format!("hint: to run a Compose service whose profile is not active, use: ring apply {reference}"));
+        }
+    })?;
     let created = client.run_from(source.id, &request(client, &source, args).await?).await?;
     let job = (created.id, format!("{}/{}", source.namespace, created.name));
     let release = created.release.map_or_default(|number| format!(", release {number}"));

@@ -71,7 +71,7 @@ pub(crate) const fn is_active(verdict: Verdict) -> bool {
 /// The last crash of a worker that ring is restarting. Restarts have no limit by default, so the status does not become final.
 pub(crate) fn last_crash(deployment: &Deployment) -> Option<&ExitStatus> {
     let is_restarting = match deployment.status {
-        DeploymentStatus::Creating => true,
+        DeploymentStatus::Restarting => true,
         DeploymentStatus::Running => deployment.conditions.contains(&Condition::BackingOff),
         _ => false,
     };

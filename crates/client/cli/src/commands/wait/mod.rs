@@ -143,8 +143,8 @@ impl Wait<'_> {
             None => Some(result.failure(self).await),
         };
         let last = release.as_ref().and_then(ReleaseWatcher::release).cloned();
-        let (has_all_output, warnings) = (result.has_all_output, result.warnings.clone());
-        let end = WaitEnd { deployments: result.into_states(), release: last, rollback: None, failure, has_all_output, warnings };
+        let has_all_output = result.has_all_output;
+        let end = WaitEnd { deployments: result.into_states(), release: last, rollback: None, failure, has_all_output };
         Ok((end, release.and_then(|release| release.history).unwrap_or_default()))
     }
 
@@ -191,7 +191,6 @@ impl Wait<'_> {
             };
             match answer {
                 Ok(Some(mut found)) => {
-                    state.print_warnings(&found);
                     self.count_proven(&mut found);
                     state.stall.record(&found, Instant::now());
                     state.canaries.record_dependents(&found);

@@ -1,10 +1,9 @@
 //! The deployments, the goal and the time limit of a wait.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ring_api::client::Client;
-use ring_api::model::{Deployment, Release, Warning};
+use ring_api::model::{Deployment, Release};
 use ring_types::DeploymentId;
 
 use super::goal::Until;
@@ -46,8 +45,6 @@ pub(crate) struct WaitEnd {
     pub(crate) failure: Option<CliError>,
     /// For an attached job.
     pub(crate) has_all_output: bool,
-    /// The warnings of the cluster that the wait has printed, each with the full name of its deployment.
-    pub(crate) warnings: BTreeSet<(String, Warning)>,
 }
 
 impl WaitEnd {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ring_api::model::{Deployment, Warning};
+use ring_api::model::Deployment;
 use ring_types::DeploymentId;
 
 use super::canaries::Canaries;
@@ -39,8 +39,6 @@ pub(crate) struct WaitResult {
     /// Jobs whose output is already printed.
     pub(crate) followed: BTreeSet<DeploymentId>,
     pub(crate) has_all_output: bool,
-    /// See [`super::WaitEnd::warnings`].
-    pub(crate) warnings: BTreeSet<(String, Warning)>,
 }
 
 impl WaitResult {

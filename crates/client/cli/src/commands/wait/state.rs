@@ -112,15 +112,6 @@ impl WaitState {
         }
     }
 
-    pub(crate) fn print_warnings(&mut self, found: &[Deployment]) {
-        for one in found {
-            let name = one.full_name();
-            for warning in one.warnings.iter().filter(|warning| self.ended.warnings.insert((name.clone(), (*warning).clone()))) {
-                self.display.suspend(|| print_warning(&format!("{name}: {warning}")));
-            }
-        }
-    }
-
     /// Warns about old instances that do not stop.
     pub(crate) fn check_old_instances(&mut self, now: Instant) {
         for warning in self.stop_timer.record(&self.last, &self.old, now) {

@@ -109,6 +109,7 @@ fn a_pruned_job_runs_to_its_end() {
         rollout_deadline: None,
         secrets: Vec::new(),
         files: Vec::new(),
+        spared: Vec::new(),
         watch: Span::ZERO,
         partial: false,
     };

@@ -101,3 +101,34 @@ fn the_plan_that_restarts_a_crashed_worker_does_not_let_its_release_succeed() {
     }
     assert_eq!(world.live(web).len(), 1);
 }
+
+#[test]
+fn more_errors_of_a_route_than_before_roll_back() {
+    use ring_types::traffic::{Comparison, Counts};
+
+    let counts = |(errors, requests)| Counts { requests, errors };
+    // The errors and requests before the release and after it, and whether it fails in the watch and at its end.
+    for (before, after, expected) in [
+        ((0, 50), (5, 5), [true, true]),
+        ((0, 0), (3, 4), [false, true]),
+        ((0, 50), (2, 2), [false, false]),
+        ((0, 5000), (300, 1000), [true, true]),
+        ((0, 5000), (6, 1000), [false, false]),
+        ((1500, 5000), (300, 1000), [false, false]),
+    ] {
+        let mut world = cluster();
+        for image in ["1", "2"] {
+            let manifest = manifest(&mut world, &[crate::ingress::routed(gated("web", 1, image))]);
+            request(&mut world, ReleaseCommand::Apply(ApplyRelease { watch: Span::seconds(60), ..manifest }));
+            run(&mut world, 20);
+        }
+        let compare = |_: &str| Comparison { canary: counts(after), previous: counts(before) };
+        let fails = |world: &World, seconds| {
+            let now = world.now + Span::seconds(seconds);
+            ring_planner::judge_routes(&world.state, numbered(world, 2), compare, now, &mut Seed(Uuid::max())).is_some()
+        };
+        assert_eq!([fails(&world, 0), fails(&world, 60)], expected, "{before:?}, {after:?}");
+        world.apply(Command::StopDeployment { id: current(&world, "web") });
+        assert!(!fails(&world, 60), "a user has caused these errors");
+    }
+}

@@ -112,7 +112,7 @@ fn deployment(
     let rolling = then.filter(|_| how == Some(Manner::Rolling));
     let mut warnings = super::warnings(before, manifest, entry, outcome.outcome);
     warnings.extend(then.into_iter().flat_map(|new| data_warnings::requested_risks(before, new)));
-    warnings.extend(volume_warnings::after_apply(after, spec, manifest.deployments.iter().map(|other| &other.spec)));
+    warnings.extend(volume_warnings::after_apply(after, spec));
     warnings.add(WarningKind::Placement, current.and_then(|_| data_warnings::ties(spec)));
     warnings.add(WarningKind::Update, rolling.and_then(canary));
     PlannedDeployment {

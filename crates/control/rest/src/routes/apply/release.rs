@@ -4,7 +4,7 @@ use ring_api::manifest::Manifest;
 use ring_api::model::AppliedRelease;
 use ring_api::query::{self, QueryError};
 use ring_state::{ReleaseTarget, State, limits};
-use ring_types::{OnReleaseFailure, ReleasePolicy, Span};
+use ring_types::{Name, OnReleaseFailure, ReleasePolicy, Span};
 
 use crate::auth::{Caller, Resource, Verb};
 use crate::error::Result;
@@ -20,6 +20,7 @@ pub(super) struct ReleaseOptions {
     pub(super) prune: bool,
     pub(super) partial: bool,
     pub(super) files: Vec<String>,
+    pub(super) spared: Vec<String>,
     pub(super) watch: Span,
 }
 
@@ -55,7 +56,10 @@ impl ReleaseOptions {
                 format!("a release stores {limit} names of {MAX_FILE_NAME} bytes at most: omit the parameter"),
             );
         }
-        let default_watch = if policy.on_failure == OnReleaseFailure::Rollback { ReleasePolicy::WATCH } else { Span::ZERO };
+        let spared = query::values(query, "spare");
+        if spared.len() > limits::DEPLOYMENTS_PER_APPLY || spared.iter().any(|name| Name::new(name).is_err()) {
+            return invalid("spare", format!("write at most {} names of deployments", limits::DEPLOYMENTS_PER_APPLY));
+        }
         Ok(Some(Self {
             target,
             on_failure: policy.on_failure,
@@ -64,7 +68,8 @@ impl ReleaseOptions {
             prune,
             partial,
             files,
-            watch: policy.watch.unwrap_or(default_watch),
+            spared,
+            watch: policy.watch.unwrap_or(ReleasePolicy::WATCH),
         }))
     }
 

@@ -1,4 +1,4 @@
-//! Tells a user when a request does not get the retention or the job results that it expects, and finds the data of an empty start.
+//! Tells a user when a request does not get the retention that it expects, and finds the data of an empty start.
 
 use std::time::Duration;
 
@@ -22,26 +22,15 @@ pub(super) fn local_mounts(spec: &Specification) -> impl Iterator<Item = (&Mount
     local.flat_map(move |mount| slots(mount).filter_map(move |slot| Some((mount, mount.volume_of_slot(slot)?))))
 }
 
-/// The warnings about the volumes of `spec` that need only the state after an apply. `others` are the parts of the same manifest.
-pub(crate) fn after_apply<'a>(after: &State, spec: &Specification, others: impl Iterator<Item = &'a Specification>) -> Warnings {
+/// The warnings about the volumes of `spec` that need only the state after an apply.
+pub(crate) fn after_apply(after: &State, spec: &Specification) -> Warnings {
     let with_policy = local_mounts(spec).filter(|(mount, _)| mount.backup.is_some());
     let delayed = with_policy.filter_map(|(_, name)| {
         let until = after.volume_named(&spec.namespace, &name)?.retention.as_ref()?.pending_until?.whole_seconds();
         Some(format!("volume '{name}' keeps its backups as before until {until}; `ring backup delete` frees their space earlier"))
     });
-    let job = after.deployment_named(&spec.namespace, &spec.name).filter(|job| job.is_finished_job());
-    let mounted = others.filter(|other| job.is_some() && other.namespace == spec.namespace).flat_map(local_mounts);
-    let is_later = |name: &Name| {
-        let reset_at = after.volume_named(&spec.namespace, name).and_then(|volume| volume.lineage.reset_at);
-        job.and_then(|job| job.exit.as_ref()).is_some_and(|exit| Some(exit.finished_at) < reset_at)
-    };
-    let replaced = mounted.map(|(_, name)| name).find(is_later);
-    let skipped =
-        replaced.map(|name| format!("this job ran before volume '{name}' got other data; to run it again, add --rerun"));
     let rivals = local_mounts(spec).filter_map(|(mount, name)| rival_policy(after, spec, mount, &name));
-    let mut warnings = Warnings::of(WarningKind::Backup, delayed.chain(rivals));
-    warnings.add(WarningKind::Data, skipped);
-    warnings
+    Warnings::of(WarningKind::Backup, delayed.chain(rivals))
 }
 
 fn rival_policy(after: &State, spec: &Specification, mount: &MountSpec, volume: &Name) -> Option<String> {

@@ -15,15 +15,17 @@ pub(crate) struct CheckFields {
     port: Option<u16>,
     url: Option<String>,
     command: Option<Command>,
+    readiness: Option<bool>,
     /// All other fields.
     check: CheckSpec,
 }
 
 table! {
     HEALTH_CHECK: CheckFields = CheckFields {
-        kind, port, url, command,
+        kind, port, url, command, readiness,
         check: CheckSpec {
-            kind: _, interval, timeout, threshold, on_failure, readiness, min_healthy_time, start_period, start_interval,
+            kind: _, interval, timeout, threshold, on_failure, readiness: _, min_healthy_time, start_period, start_interval,
+            implicit_readiness: _,
         },
     },
     "Health check",
@@ -41,7 +43,9 @@ table! {
     "threshold": integer(1, u32::MAX), "3", "Number of failures in a row after which the check has failed.",
         threshold, write unless_default;
     "on_failure": Words(CheckAction::WORDS), "`restart`", "Replace the instance, stop it, or only record an event.", on_failure;
-    "readiness": Boolean, "`false`", "The check decides about the readiness of the instance. Not for jobs.", readiness;
+    "readiness": Boolean, "none",
+        "With `true`, only such checks decide whether an instance gets requests. Without any, each check holds them back until it \
+         passes, unless it has `false`. `true` is not for jobs.", readiness;
     "min_healthy_time": DURATION, "`10s`", "Time for which the check has to pass before the instance is ready.", min_healthy_time;
     "start_period": DURATION, "`0s`", "Failures within this time after the start do not count.", start_period;
     "start_interval": DURATION, "none",
@@ -118,7 +122,8 @@ impl ToJson for CheckSpec {
             Probe::Exec { command } => (CheckType::Command, None, None, Some(Command::Program(command))),
             Probe::Image => (CheckType::Image, None, None, None),
         };
-        CheckFields { kind: Some(kind), port, url, command, check: self.clone() }.to_json()
+        let readiness = (!self.implicit_readiness).then_some(self.readiness);
+        CheckFields { kind: Some(kind), port, url, command, readiness, check: self.clone() }.to_json()
     }
 }
 
@@ -134,10 +139,11 @@ impl FromNode for CheckSpec {
             min_healthy_time: Span::seconds(10),
             start_period: Span::ZERO,
             start_interval: None,
+            implicit_readiness: true,
         };
         let is_of_image = node.get("type").is_some_and(|kind| matches!(&kind.value, Value::Text(word) if word == "image"));
         let check = if is_of_image { Self { interval: Span::ZERO, timeout: Span::ZERO, threshold: 0, ..check } } else { check };
-        let mut read = CheckFields { kind: None, port: None, url: None, command: None, check };
+        let mut read = CheckFields { kind: None, port: None, url: None, command: None, readiness: None, check };
         let fields = HEALTH_CHECK.read(reader, node, at, &mut read)?;
         let kind = read.kind?;
         check_fields_of_type(reader, kind, &fields);
@@ -150,7 +156,7 @@ impl FromNode for CheckSpec {
             },
             CheckType::Image => Probe::Image,
         };
-        Some(Self { kind, ..read.check })
+        Some(Self { kind, readiness: read.readiness == Some(true), implicit_readiness: read.readiness.is_none(), ..read.check })
     }
 }
 

@@ -5,7 +5,7 @@ use ring_types::{DependencySpec, Name, Prerequisite, RestartOn, RestartPolicy, U
 
 use super::release::CANARY;
 use crate::manifest::syntax::Node;
-use crate::manifest::table::Shape::{Either, Words};
+use crate::manifest::table::Shape::{Boolean, Either, Words};
 use crate::manifest::table::shape::{DURATION, NAME, PERCENTAGE, integer};
 use crate::manifest::table::{FieldPath, FromNode, REQUIRED, Reader, table, unless_default};
 
@@ -56,17 +56,18 @@ impl FromNode for UpdatePolicy {
 }
 
 table! {
-    DEPENDENCY: DependencySpec = DependencySpec { deployment, condition }, "Dependency", "";
+    DEPENDENCY: DependencySpec = DependencySpec { deployment, condition, restart }, "Dependency", "";
     "deployment": NAME, REQUIRED, "Name of a deployment in the same namespace.", deployment, read name_as_text;
     "condition": Words(Prerequisite::WORDS), "`completed`",
         "Required state: a completed job, a ready instance, a started process that need not be ready, or a worker whose newest \
          version has replaced all others.",
         condition;
+    "restart": Boolean, "`false`", "A worker restarts after each update and restart of the dependency.", restart, write unless_default;
 }
 
 impl FromNode for DependencySpec {
     fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
-        DEPENDENCY.parse(Self { deployment: String::new(), condition: Prerequisite::default() }, reader, node, at)
+        DEPENDENCY.parse(Self { deployment: String::new(), condition: Prerequisite::default(), restart: false }, reader, node, at)
     }
 }
 

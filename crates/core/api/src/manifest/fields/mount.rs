@@ -21,7 +21,7 @@ pub(crate) struct MountFields {
     driver: VolumeDriver,
     permission: Option<Permission>,
     /// True for `rollout`.
-    on_change: bool,
+    on_change: Option<bool>,
     shared: bool,
     per_replica: bool,
     backup: Option<BackupField>,
@@ -66,8 +66,8 @@ table! {
         "Only for `volume`. With `local`, the instances run on the node with the data. With `nfs`, they can run on any node.",
         driver;
     "permission": Words(Permission::WORDS), "`rw`", "`config` and `secret` are always read-only.", permission;
-    "on_change": Words(&["ignore", "rollout"]), "`ignore`",
-        "Only for `config`. `rollout` restarts the deployment when the config changes.",
+    "on_change": Words(&["ignore", "rollout"]), "`rollout`",
+        "Only for `config`. With `rollout`, other contents are a new version. With `ignore`, only new instances get them.",
         on_change, read read_on_change, write write_on_change;
     "shared": Boolean, "`false`",
         "For `bind`: all nodes share this folder, and several versions may write to it. Otherwise a slot with a writable \
@@ -137,7 +137,7 @@ impl FromNode for MountSpec {
             key,
             driver,
             permission,
-            rollout_on_change: on_change,
+            rollout_on_change: on_change.unwrap_or(kind == VolumeKind::Config),
             shared,
             per_replica,
             backup,
@@ -167,6 +167,7 @@ impl ToJson for MountSpec {
             upload,
             create,
         } = self.clone();
+        let on_change = (kind == VolumeKind::Config && !on_change).then_some(false);
         let (kind, permission) = (Some(kind), Some(permission));
         let backup = backup.map(BackupField::Policy).or(no_backup.then_some(BackupField::None));
         let (mode, upload) = (mode.map(FileMode), upload.map(|upload| *upload));
@@ -189,12 +190,13 @@ impl ToJson for MountSpec {
     }
 }
 
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "the table passes a reference")]
-fn write_on_change(rollout: &bool) -> Json {
-    rollout.then_some("rollout").into()
+#[allow(clippy::ref_option, clippy::trivially_copy_pass_by_ref, reason = "the table passes a reference")]
+fn write_on_change(rollout: &Option<bool>) -> Json {
+    rollout.map(|rollout| if rollout { "rollout" } else { "ignore" }).into()
 }
 
-fn read_on_change(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<bool> {
+#[allow(clippy::option_option, reason = "the outer one is the result of the reader")]
+fn read_on_change(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Option<bool>> {
     let word = reader.text(node, at)?;
     let value = match word.as_str() {
         "rollout" => Ok(true),
@@ -202,5 +204,5 @@ fn read_on_change(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<bo
         "live" => Err("ring does not change files of running instances: write rollout to restart them".to_owned()),
         other => Err(format!("'{}' is not one of ignore, rollout", truncate(other))),
     };
-    reader.ok_or_fail(value, node, at)
+    reader.ok_or_fail(value, node, at).map(Some)
 }

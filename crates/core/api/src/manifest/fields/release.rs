@@ -1,7 +1,7 @@
 //! The name of a release, and the trial of a new version.
 
 use ring_types::spec_limits::MAX_REPLICAS;
-use ring_types::{CanaryPolicy, Name, OnReleaseFailure, ReleasePolicy, Rule, Span};
+use ring_types::{CanaryPolicy, Name, OnReleaseFailure, ReleasePolicy, Span};
 
 use crate::manifest::syntax::Node;
 use crate::manifest::table::Shape::{Either, Words};
@@ -24,8 +24,8 @@ table! {
     "on_failure": Words(OnReleaseFailure::WORDS), "`keep`",
         "With `rollback`, the leader returns to the last successful release when a job, an update or a canary fails.", on_failure;
     "watch": DURATION, "`1m`",
-        "Only with `rollback`. A changed worker that crashes or fails a health check within this time after the success also \
-         causes the rollback. `0s` turns this off.", watch;
+        "Within this time after its success, the release still fails if a changed worker crashes or fails a health check, or if \
+         its routes have more errors than before. `0s` turns this off.", watch;
 }
 
 impl FromNode for ReleasePolicy {
@@ -38,10 +38,6 @@ impl FromNode for ReleasePolicy {
             });
         }
         let fields = RELEASE.parse(ReleaseFields::default(), reader, node, at)?;
-        if fields.watch.is_some() && fields.on_failure != OnReleaseFailure::Rollback {
-            let message = "only a release with a rollback is watched: add on_failure: rollback, or remove watch";
-            reader.fail(&at.field("watch"), node.line, Rule::Invalid, message);
-        }
         Some(Self { name: fields.name?, on_failure: fields.on_failure, watch: fields.watch })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_state::{Action, BackupTarget, Command, Deployment, Namespace, Row, RowKey, SnapshotPlan, State};
+use ring_state::{Action, BackupTarget, Command, Deployment, Namespace, Rollout, Row, RowKey, SnapshotPlan, State, Strategy};
 use ring_types::{HostPaths, Kind, SecurityLevel, Specification};
 
 use crate::migrate::steps::Replayed;
@@ -56,5 +56,23 @@ pub(super) fn forget_deleted_data(entry: &Replayed<'_>, state: &mut State) {
             let empty = Deployment { volume_origin: None, anonymous_volumes: Vec::new(), ..Deployment::clone(&new) };
             state.put_migrated(Row::Deployment(Arc::new(empty)));
         }
+    }
+}
+
+/// The old rules rolled in each restart, and otherwise only with checks or `update`. The next plans follow that strategy.
+pub(super) fn keep_strategies(entry: &Replayed<'_>, state: &mut State) {
+    let is_restart = matches!(entry.command(), Command::RestartDeployment(_));
+    for row in entry.created(state) {
+        let Row::Deployment(new) = row else { continue };
+        let Some((rollout, parent)) = new.rollout.zip(state.parent_of(&new)) else { continue };
+        let has_default = new.spec.health_checks.is_empty() && new.spec.update.is_none();
+        let may_overlap = || state.may_surge(parent) && !state.is_exclusive(&parent.spec) && !state.is_exclusive(&new.spec);
+        let strategy = match rollout.strategy {
+            Strategy::StartFirst if has_default && !is_restart => Strategy::AtOnce,
+            Strategy::AtOnce if has_default && is_restart && may_overlap() => Strategy::StartFirst,
+            _ => continue,
+        };
+        let rollout = Some(Rollout { strategy, ..rollout });
+        state.put_migrated(Row::Deployment(Arc::new(Deployment { rollout, ..Deployment::clone(&new) })));
     }
 }

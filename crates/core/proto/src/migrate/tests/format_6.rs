@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use ring_state::{
-    ApplyDeployment, ApplySecret, Cause, Command, DeploymentChange, Entry, InstanceReport, Phase, Reply, State, Table,
+    ApplyDeployment, ApplySecret, Cause, Command, Deployment, DeploymentChange, Entry, InstanceReport, Phase, Reply, Row, State,
+    Table, Volume,
 };
 use ring_types::{
-    DataFormat, DeploymentId, DeploymentStatus, EnvValue, ExitOutcome, ExitStatus, InstanceState, KeyId, Obstacle, Reason,
-    RequestId, SecretId, Specification, StartFailure, Timestamp, VolumeKind,
+    DataFormat, DependencySpec, DeploymentId, DeploymentStatus, EnvValue, ExitOutcome, ExitStatus, InstanceState, KeyId,
+    Obstacle, Prerequisite, Reason, RequestId, SecretId, Specification, StartFailure, Timestamp, VolumeKind,
 };
 use uuid::Uuid;
 
@@ -183,4 +184,36 @@ fn only_a_namespace_that_reaches_the_hosts_stays_open() {
         let found = migrated.namespace(&namespace).unwrap();
         assert_eq!((found.security, found.keeps_host_access), (level, expected), "{runtime}");
     }
+}
+
+#[test]
+fn a_completed_job_belongs_to_the_present_data_unless_that_was_reset_later() {
+    for (reset_at, is_skipped) in [(None, false), (Some(Timestamp(900_000)), true)] {
+        let mut old = OldCluster::new(6);
+        let spec = Specification { volumes: mounting(VolumeKind::Volume, "data").volumes, ..job() };
+        old.start(spec);
+        let mut volume = Volume::clone(old.state.volume(VOLUME).unwrap());
+        (volume.lineage.content, volume.lineage.reset_at) = (Some(VOLUME), reset_at);
+        old.state.put_migrated(Row::Volume(Arc::new(volume)));
+        let mut done = Deployment::clone(old.state.deployment(DEPLOYMENT).unwrap());
+        let exit = ExitStatus { outcome: ExitOutcome::Code(0), started_at: None, finished_at: Timestamp(9000), node: NODE };
+        (done.status, done.exit) = (DeploymentStatus::Completed, Some(exit));
+        old.state.put_migrated(Row::Deployment(Arc::new(done)));
+        old.write_rows();
+
+        let state = old.migrate().state;
+        let job = state.deployment(DEPLOYMENT).unwrap();
+        assert_eq!((job.membership.data.len(), job.membership.data != state.data_of(job)), (1, is_skipped));
+    }
+}
+
+#[test]
+fn a_prune_in_the_tail_still_deletes_the_job_of_a_dependent() {
+    let mut old = OldCluster::new(6);
+    old.apply(DEPLOYMENT, job());
+    let dependency = DependencySpec { deployment: "app".to_owned(), condition: Prerequisite::Completed, restart: false };
+    old.apply(NEXT, Specification { name: name("web"), depends_on: vec![dependency], ..worker(1) });
+    old.set_status(DeploymentStatus::Completed);
+    old.run(Command::Prune { namespace: name("ns"), all: false });
+    assert_eq!((old.state.deployment(DEPLOYMENT).unwrap().deleting, old.migrated_deployment().deleting), (false, true));
 }

@@ -21,7 +21,8 @@ impl Deployment {
         let volume_origin = (!self.anonymous_volumes.is_empty()).then(|| self.volume_owner());
         let (registry_password, configs) = (self.registry_password.clone(), self.membership.configs.clone());
         let (spec, secrets, untested) = (self.spec.clone(), self.membership.secrets.clone(), self.untested);
-        Arc::new(PreviousVersion { spec, registry_password, volume_origin, image_digest, configs, secrets, untested })
+        let completed = self.is_completed_worker();
+        Arc::new(PreviousVersion { spec, registry_password, volume_origin, image_digest, configs, secrets, untested, completed })
     }
 
     /// The last version that has worked, if this one has not. It stays the target of a rollback, with its anonymous volumes.

@@ -11,7 +11,7 @@ mod rollback;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, Kind, Name, ReleaseStatus};
+use ring_types::{DeploymentId, Kind, Name, ReleaseStatus, Span};
 
 use self::members::WantedMember;
 use crate::apply::deployments::ApplyOptions;
@@ -64,6 +64,7 @@ impl Tx<'_> {
             configs,
             secrets: values.remove(namespace).unwrap_or_default(),
             files: request.files.clone(),
+            spared: request.spared.clone(),
             watch: request.watch,
             ..self.next_release(namespace, name, options.deadline)
         };
@@ -72,6 +73,7 @@ impl Tx<'_> {
             self.delete_unused_values(other_namespace);
         }
         let applied = self.apply_members(&mut release, &wanted, options)?;
+        self.finish_apply(&deployments, &applied.outcomes)?;
         self.clear_reverted_updates(&request.deployments);
         if !options.force {
             self.start_canaries(&applied.outcomes)?;
@@ -91,10 +93,10 @@ impl Tx<'_> {
     }
 
     /// Stores the parts of an unchanged manifest that need no new number.
-    fn renew_release(&mut self, newest: &Release, Release { secrets, files, watch, .. }: Release) {
+    fn renew_release(&mut self, newest: &Release, Release { secrets, files, spared, watch, .. }: Release) {
         // After the success, the time of the watch is settled.
         let watch = if newest.is_progressing() { watch } else { newest.watch };
-        let mut renewed = Release { files, watch, ..newest.clone() };
+        let mut renewed = Release { files, spared, watch, ..newest.clone() };
         renewed.secrets.extend(secrets);
         if renewed.status == ReleaseStatus::Succeeded {
             self.confirm_values_of_release(&renewed);
@@ -195,9 +197,14 @@ impl Tx<'_> {
     fn fail_release(&mut self, request: &EndRelease) -> bool {
         let HistoryKey { namespace, name, number } = &request.release;
         // A decision from before the success can also arrive here. Its member has failed all the same.
-        let is_watched = |one: &Release| one.watched_until().is_some() && request.id_seed.is_some() && request.member.is_some();
+        let may_fail_late = |one: &Release| {
+            // Only the watch starts a rollback.
+            one.status == ReleaseStatus::Succeeded
+                && request.member.is_some()
+                && (request.id_seed.is_none() || one.watch > Span::ZERO)
+        };
         let newest = self.state.newest_release(namespace, name).filter(|one| one.number == *number);
-        let Some(release) = newest.filter(|one| one.is_progressing() || is_watched(one)) else { return false };
+        let Some(release) = newest.filter(|one| one.is_progressing() || may_fail_late(one)) else { return false };
         let release = Release { failed_member: request.member.clone(), ..Release::clone(release) };
         match (request.status, request.id_seed) {
             (ReleaseStatus::Failed, Some(seed)) => self.fail_with_policy(&release, request, seed),

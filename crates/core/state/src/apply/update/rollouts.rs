@@ -19,19 +19,24 @@ impl Tx<'_> {
     pub(in crate::apply) fn restart_deployment(&mut self, request: &ReplaceDeployment) -> CommandResult {
         let current = self.find_replaceable(request)?;
 
-        let is_job = current.spec.kind == Kind::Job;
-        if is_job {
+        if current.spec.kind == Kind::Job {
             check_not_scheduled(&current)?;
             check_job_finished(&current)?;
         }
         if current.is_rolling_out() || self.state.child_of(&current).is_some() {
             return Err(reason!(RestartDuringUpdate, deployment = name_of(&current.spec)));
         }
+        self.replace_with_copy(request)
+    }
+
+    /// Replaces a deployment by a record with the same specification, also during its update.
+    pub(in crate::apply) fn replace_with_copy(&mut self, request: &ReplaceDeployment) -> CommandResult {
+        let current = self.find_replaceable(request)?;
         let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
         let registry_password = current.registry_password.clone();
         let successor = ApplyDeployment { registry_password, ..ApplyDeployment::new(request.successor, current.spec.clone()) };
-        let outcome =
-            self.replace_deployment(&current, &successor, if is_job { Pace::Together } else { Pace::OneByOne }, deadline);
+        let pace = if current.spec.kind == Kind::Job { Pace::Together } else { Pace::Default };
+        let outcome = self.replace_deployment(&current, &successor, pace, deadline);
         if let Some(run) = current.run.clone() {
             self.set_run(successor.id, Run { replaced: false, ..run });
         }
@@ -57,6 +62,9 @@ impl Tx<'_> {
         let Some(previous) = current.rollback_target() else {
             return Err(reason!(NoPreviousVersion, deployment = name_of(&current.spec)));
         };
+        if previous.runs_once() {
+            return Err(reason!(RollbackRepeatsWork, deployment = name_of(&current.spec)));
+        }
         let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
         let registry_password = previous.registry_password.clone();
         let replicas = if current.spec.every_node { previous.spec.replicas } else { current.spec.replicas };
@@ -162,6 +170,7 @@ impl Tx<'_> {
             if let Some(id) = worker.map(|worker| worker.id)
                 && self.resume(id)
             {
+                self.await_dependencies(id);
                 self.reopen_verdict(id);
             }
         }

@@ -3,18 +3,10 @@
 
 use ring_types::{Kind, Name, Prerequisite, Specification};
 
+use crate::Deployment;
 use crate::apply::Tx;
-use crate::{ApplyDeployment, Deployment};
 
-/// The positions of the deployments of a manifest, in the order of their application. These jobs come last, because they depend
-/// on the new versions of the others.
-pub(in crate::apply) fn apply_order(requests: &[ApplyDeployment]) -> Vec<usize> {
-    let mut order: Vec<usize> = (0..requests.len()).collect();
-    order.sort_by_key(|position| tested_names(&requests[*position].spec).next().is_some());
-    order
-}
-
-fn tested_names(spec: &Specification) -> impl Iterator<Item = Name> {
+pub(super) fn tested_names(spec: &Specification) -> impl Iterator<Item = Name> {
     let tested = spec.depends_on.iter().filter(|one| spec.kind == Kind::Job && one.condition == Prerequisite::Deployed);
     tested.filter_map(|one| Name::new(&one.deployment).ok())
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ring_types::{Kind, Specification, UpdateOrder};
 
 use crate::apply::Tx;
+use crate::ingress::routes_of;
 use crate::{ApplyDeployment, Deployment, Strategy};
 
 /// How a request wants the instances to be replaced.
@@ -12,10 +13,8 @@ use crate::{ApplyDeployment, Deployment, Strategy};
 pub(in crate::apply) enum Pace {
     /// All instances together.
     Together,
-    /// A rolling update if health checks show the progress, if the slots have data, or if the manifest has `update`.
+    /// A rolling update, unless the worker is a single replica without checks, routes and `update`. That one may not run twice.
     Default,
-    /// A rolling update, also without health checks.
-    OneByOne,
 }
 
 impl Tx<'_> {
@@ -36,7 +35,8 @@ impl Tx<'_> {
         let may_roll = pace != Pace::Together && active && !awaits_volumes && self.state.can_roll_out(&base.spec, &request.spec);
         let stops_first = self.shares_slot_data(base, request) || self.is_asked_to_stop_first(&request.spec);
         let has_several = request.spec.every_node || (base.desired_replicas() > 1 && request.spec.wanted() > 1);
-        let rolls = pace == Pace::OneByOne || !request.spec.health_checks.is_empty() || request.spec.update.is_some();
+        let runs_twice = base.desired_replicas() > 1 || request.spec.wanted() > 1 || routes_of(&request.spec).next().is_some();
+        let rolls = runs_twice || !request.spec.health_checks.is_empty() || request.spec.update.is_some();
         if may_roll && stops_first && has_several {
             Some(Strategy::BySlot)
         } else if may_roll && rolls && !stops_first {

@@ -136,6 +136,7 @@ fn deployments_and_objects() -> Vec<Case> {
     vec![
         (bootstrap(), Unchanged, Anytime, ""),
         (apply(), Unchanged, Anytime, manifest),
+        (Command::RestartAfterJobs(replace), Unchanged, Anytime, "ns: deployment web replaced"),
         (Command::RestartDeployment(replace), Unchanged, Anytime, "ns: deployment web replaced"),
         (Command::RollbackDeployment(replace), Unchanged, Anytime, "ns: deployment web"),
         (Command::RerunFailed(replace), Unchanged, Anytime, "ns: deployment web"),
@@ -346,7 +347,7 @@ macro_rules! variants {
 
 variants! {
     command_name, COMMANDS, Command {
-        Bootstrap, Apply, RestartDeployment, RollbackDeployment, RerunFailed, RunSchedule, ScaleDeployment, PromoteDeployment,
+        Bootstrap, Apply, RestartDeployment, RestartAfterJobs, RollbackDeployment, RerunFailed, RunSchedule, ScaleDeployment, PromoteDeployment,
         StopDeployment, StartDeployment, LoseRuntime, Host, Transfer, Backup, Image, Trust, SuspendSchedule, ConfigureNetwork,
         SetNamespaceNetwork, Ingress, DeleteDeployments, Prune, CreateNamespace, DeleteNamespace, SetNamespaceSecurity,
         PutSecret, DeleteSecret, PutConfig, DeleteConfig, CreateVolume, DeleteVolume, Plain, CreateUser, UpdateUser, DeleteUser,

@@ -182,6 +182,12 @@ reasons! {
         "deployment '{deployment}' has nothing to undo, because its last update has failed and the version before it has \
          stayed; if that version has no instances, use `ring start` or `ring scale`; to go back further, \
          delete that update with `ring rm {id}` and repeat the rollback";
+    516 RollbackRepeatsWork { deployment } Invalid
+        "a rollback of '{deployment}' would run its earlier version again, on the present data; if you want that, apply its \
+         manifest";
+    517 BuildWithoutJob { deployment, job } Invalid
+        "deployment '{deployment}' would get a build with which its dependency '{job}' has not run; apply both together, or \
+         the dependency first";
 
     // Canaries.
     536 CanaryCannotOverlap { deployment } Invalid

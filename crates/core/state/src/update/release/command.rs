@@ -62,8 +62,9 @@ pub struct ApplyRelease {
     pub prune: bool,
     /// The release keeps the members that the manifest lacks.
     pub partial: bool,
-    /// This field and the next one are those of [`crate::Release`].
+    /// This field and the next two are those of [`crate::Release`].
     pub files: Vec<String>,
+    pub spared: Vec<String>,
     pub watch: Span,
     /// This field and the following ones are those of [`crate::Command::Apply`].
     pub namespaces: Vec<Name>,

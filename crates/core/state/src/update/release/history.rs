@@ -82,7 +82,10 @@ impl State {
         let members: BTreeSet<_> = release.members.iter().map(|member| &member.spec.name).collect();
         self.deployments_in(&release.namespace).filter(move |d| {
             let has_left = d.membership.release.as_ref() == Some(&release.name) && !members.contains(&d.spec.name);
-            has_left && self.deployment_named(&d.spec.namespace, &d.spec.name).is_some_and(|current| current.id == d.id)
+            let is_spared = || release.spared.iter().any(|name| name == d.spec.name.as_str());
+            has_left
+                && !is_spared()
+                && self.deployment_named(&d.spec.namespace, &d.spec.name).is_some_and(|current| current.id == d.id)
         })
     }
 

@@ -42,6 +42,7 @@ fn http(url: &str) -> CheckSpec {
         min_healthy_time: Span::ZERO,
         start_period: Span::ZERO,
         start_interval: None,
+        implicit_readiness: false,
     }
 }
 

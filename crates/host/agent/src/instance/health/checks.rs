@@ -130,6 +130,7 @@ impl Checks {
             min_healthy_time: if is_gated { Span::ZERO } else { WINDOW },
             start_period: Span::ZERO,
             start_interval: None,
+            implicit_readiness: false,
         };
         let added = Self::new(&ports.iter().map(check).collect::<Vec<_>>(), now, held).checks.into_iter();
         let early = Some(EarlyProbes::new(now, MIN_INTERVAL));
@@ -254,7 +255,15 @@ impl Checks {
         let missing = self.checks.iter().enumerate().filter_map(|(place, check)| check.missing_evidence(place));
         let unproven = missing.min_by_key(String::is_empty);
         let is_gated = self.checks.iter().any(|check| check.spec.readiness);
-        let ready = if is_gated { self.checks.iter().all(|check| check.ready) } else { unproven.is_none() };
+        let ready = if is_gated {
+            self.checks.iter().all(|check| check.ready)
+        } else if self.checks.iter().any(|check| check.spec.implicit_readiness) {
+            // The first success is enough, because a longer wait would add to each outage.
+            let passes = |check: &Check| check.failing.is_none() && (check.proven || check.healthy_since.is_some());
+            self.checks.iter().filter(|check| check.spec.implicit_readiness || check.of_route).all(passes)
+        } else {
+            unproven.is_none()
+        };
         Health { ready, failing: failing.collect(), unproven }
     }
 }

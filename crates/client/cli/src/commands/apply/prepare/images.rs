@@ -59,6 +59,11 @@ impl Images {
                 loaded.set_image(&name, &current.or(written).ok_or_else(missing)?);
             } else {
                 loaded.set_image(&name, &current.filter(|image| image.starts_with(PREFIX)).unwrap_or_else(placeholder));
+                if let Some(written) = written.filter(|_| loaded.project.is_some() && deployed.deployment(&name).is_none()) {
+                    print_note(&format!(
+                        "{name} is built here; to run the published {written} instead, write pull_policy: always"
+                    ));
+                }
                 images.unbuilt.push(name);
             }
         }

@@ -79,7 +79,7 @@ pub(crate) async fn for_apply(
             client.check_consequences(&plan.consequences).await?;
             images.build_and_push(client, loaded, &deployed).await?;
             uploads.push(client).await?;
-            let repeated = restarts::exited_or_moved(loaded, &deployed).await;
+            let repeated = restarts::named_or_moved(loaded, &deployed).await;
             loaded.repeat(&repeated);
             Ok(())
         };
@@ -101,5 +101,7 @@ async fn inspect(
     let images = Box::pin(Images::find(client, loaded, &deployed, builds)).await?;
     groups::keep_ungrouped(client, loaded, &deployed).await?;
     loaded.repeat(&restarts::failed_jobs(loaded, &deployed));
+    let replaced = restarts::with_replaced_data(client, loaded, options, &deployed).await?;
+    loaded.repeat(&replaced);
     Ok((images, uploads, deployed))
 }

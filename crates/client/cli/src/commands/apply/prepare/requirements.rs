@@ -6,11 +6,13 @@ use ring_api::client::{ApplyOptions, Client};
 use ring_api::manifest::compose::{Loaded, local_volume_name};
 use ring_api::model::{Config, Deployment, Secret, Volume};
 use ring_api::resource::Resource;
-use ring_types::{Kind, VolumeKind};
+use ring_types::{DeploymentStatus, Kind, VolumeKind};
 
 use super::deployed::{Deployed, if_permitted};
 use crate::commands::apply::loaded::{FullName, LoadedManifest, LocalUpload};
 use crate::error::{CliError, Exit};
+use crate::output::print_note;
+use crate::resolve::Named;
 
 pub(super) async fn check(
     client: &Client,
@@ -24,10 +26,11 @@ pub(super) async fn check(
     }
     let Some(project) = loaded.project.as_ref().map(|project| &project.loaded) else { return Ok(()) };
     check_renames(loaded, project, deployed)?;
-    if let Some(other) = deployed.deployments.iter().find(|one| options.prune && project.inactive.contains(&one.name)) {
-        return Err(CliError::failed(
-            format!("--prune would delete service '{}', which is still in the file but has another profile", other.name),
-            format!("add its --profile, or delete it with: ring rm {}/{}", other.namespace, other.name),
+    let is_left_running = |one: &&Deployment| project.inactive.contains(&one.name) && one.status == DeploymentStatus::Running;
+    for one in deployed.deployments.iter().filter(is_left_running).filter(|_| !options.partial) {
+        let name = one.full_name();
+        print_note(&format!(
+            "{name} keeps running unchanged, because its profile is not active; to end it, run: ring stop {name}"
         ));
     }
     let is_mounted = |name: &&String| {

@@ -1,11 +1,14 @@
 //! Finds the unchanged services of a Compose project that get new instances.
 
+use ring_api::client::{ApplyOptions, Client};
 use ring_api::model::{Cause, Deployment};
-use ring_types::{DeploymentStatus, Kind, PullPolicy, Specification};
+use ring_types::{ConsequenceKind, DeploymentStatus, Kind, PullPolicy, Specification};
 
 use super::deployed::Deployed;
 use crate::commands::apply::image_tags::has_tag;
 use crate::commands::apply::loaded::{FullName, LoadedManifest};
+use crate::commands::apply::release;
+use crate::error::CliError;
 use crate::output::print_note;
 use crate::push::Engine;
 
@@ -15,15 +18,35 @@ pub(super) fn failed_jobs(loaded: &LoadedManifest, deployed: &Deployed) -> Vec<F
     names.filter(|name| deployed.deployment(name).is_some_and(has_failed)).collect()
 }
 
-/// The other services that `docker compose up` would start. A plan omits them, because their file has not changed.
-pub(super) async fn exited_or_moved(loaded: &LoadedManifest, deployed: &Deployed) -> Vec<FullName> {
+/// The completed jobs and services of a Compose project whose data was replaced. A manifest asks its user instead.
+pub(super) async fn with_replaced_data(
+    client: &Client,
+    loaded: &LoadedManifest,
+    options: &ApplyOptions,
+    deployed: &Deployed,
+) -> Result<Vec<FullName>, CliError> {
+    if loaded.project.is_none() || deployed.deployments.iter().all(|one| one.status != DeploymentStatus::Completed) {
+        return Ok(Vec::new());
+    }
+    let mut skipped = release::plan(client, loaded, options).await?.consequences;
+    skipped.retain(|one| one.kind == ConsequenceKind::JobSkipped && !client.accepts(one));
+    let names = loaded.specs().map(FullName::of).filter(|name| skipped.iter().any(|one| one.object == name.to_string()));
+    Ok(names.inspect(|name| print_note(&format!("{name} runs again, because its data was replaced"))).collect())
+}
+
+/// The other services that start again. A plan omits them, because their file has not changed.
+pub(super) async fn named_or_moved(loaded: &LoadedManifest, deployed: &Deployed) -> Vec<FullName> {
+    let Some(project) = &loaded.project else { return Vec::new() };
     let mut repeated = Vec::new();
-    for spec in loaded.specs().filter(|spec| loaded.project.is_some() && spec.schedule.is_none()) {
+    for spec in loaded.specs().filter(|spec| spec.schedule.is_none()) {
         let name = FullName::of(spec);
         let Some(current) = deployed.deployment(&name) else { continue };
-        // A server can exit with 0 too, so this is no sign that its work is done.
         let has_exited = (current.kind, current.status) == (Kind::Worker, DeploymentStatus::Completed);
-        let cause = if has_exited { Some("it has exited".to_owned()) } else { moved_tag(spec, current).await };
+        let cause = if has_exited && project.named.contains(&current.name) {
+            Some("it has exited, and the command names it".to_owned())
+        } else {
+            moved_tag(spec, current).await
+        };
         if let Some(cause) = cause {
             print_note(&format!("{name} starts again, because {cause}"));
             repeated.push(name);

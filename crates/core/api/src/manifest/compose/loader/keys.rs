@@ -132,11 +132,7 @@ const BUILD: Keys = &[
 
 const FILE_MOUNT: Keys = &[("source target uid gid mode", Scalar)];
 
-const DEPENDENCY: Keys = &[
-    ("condition", Scalar),
-    ("required", Flag),
-    ("restart", lacks(Tuning, "an update of the dependency does not restart this service: use ring deployment restart")),
-];
+const DEPENDENCY: Keys = &[("condition", Scalar), ("required", Flag), ("restart", Flag)];
 
 const HEALTH_CHECK: Keys =
     &[("test", Words), ("interval timeout retries start_period start_interval", Scalar), ("disable", Flag)];

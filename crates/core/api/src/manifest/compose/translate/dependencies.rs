@@ -12,7 +12,11 @@ pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item)
         }
     }
     let found = all.into_iter().filter_map(|(name, written)| {
-        Some(written.with(Item::map([("deployment", name.into()), ("condition", condition(cx, name, written)?.into())])))
+        let mut dependency = Item::map([("deployment", name.into()), ("condition", condition(cx, name, written)?.into())]);
+        if written["restart"].is_true() {
+            dependency.set("restart", Item::plain(true));
+        }
+        Some(written.with(dependency))
     });
     out.set("depends_on", service["depends_on"].with(found.collect::<Item>()));
 }

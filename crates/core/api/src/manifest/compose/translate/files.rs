@@ -45,7 +45,6 @@ impl Files {
         let (file, variable) = (&definition.item["file"], &definition.item["environment"]);
         let key = Path::new(file.as_str()).file_name().and_then(|name| name.to_str()).unwrap_or(label);
         let mut mount = Item::map([("type", "config".into()), ("source", definition.name.clone()), ("key", key.into())]);
-        mount.set("on_change", "rollout");
         if definition.is_external {
             needs.configs.insert(definition.name.as_str().to_owned());
             return mount;

@@ -121,9 +121,16 @@ fn check_address(cx: &Context<'_>, owner: &Service<'_>, address: &Item) {
     let fields = cx.services.iter().flat_map(|service| service.item.entries()).filter(|(key, _)| *key != "networks");
     for user in fields.flat_map(|(_, item)| item.scalars()).filter(|item| contains(item.as_str())) {
         let reason = format!("ring assigns no fixed address: replace {} with the name {}", address.as_str(), owner.name);
-        let needs_address = user.keys().iter().any(|key| key == "dns" || key == "extra_hosts");
-        let other = "ring assigns no fixed address to a service: remove this entry, and write network aliases for further names";
-        cx.report.reject(user, if needs_address { other } else { &reason });
+        let is_in = |section: &str| user.keys().iter().any(|key| key == section);
+        let reason = if is_in("dns") {
+            "ring assigns no fixed address, so a service cannot be the name server of another: remove this entry, and the instance \
+             uses the name servers of its node"
+        } else if is_in("extra_hosts") {
+            "ring assigns no fixed address to a service: remove this entry, and write network aliases for further names"
+        } else {
+            &reason
+        };
+        cx.report.reject(user, reason);
     }
     cx.report.warn(Rank::Behaviour, address, "ring assigns no fixed address: let clients use the name of the service");
 }

@@ -41,19 +41,27 @@ impl Tx<'_> {
         for new in self.state.release_configs(release).cloned().collect::<Vec<_>>() {
             let current = self.state.config_named(&new.namespace, &new.name).cloned();
             if let Some(current) = current.filter(|current| !current.has_same_contents(&new)) {
-                self.pin_followers(current, members);
+                self.pin_members(current.clone(), members.iter());
+                self.pin_rolling_workers(current);
             }
             has_changed |= self.write_plain(PlainObject::Config(new));
         }
         has_changed
     }
 
-    /// Lets the existing versions of members keep the current contents, so that an old instance that restarts gets its old files.
-    fn pin_followers(&mut self, current: Arc<Config>, members: &[ApplyDeployment]) {
+    /// Lets the existing versions of these requests keep the contents of a config.
+    pub(in crate::apply) fn pin_members<'r>(&mut self, current: Arc<Config>, members: impl Iterator<Item = &'r ApplyDeployment>) {
+        let members = members.filter(|one| one.spec.namespace == current.namespace);
+        let versions = members.flat_map(|one| self.state.deployments_named(&one.spec.namespace, &one.spec.name));
+        let ids = versions.map(|d| d.id).collect();
+        self.pin_followers(current, ids);
+    }
+
+    /// Fixes the contents for those of the versions that follow a config, so that an old instance that restarts gets its old files.
+    pub(in crate::apply) fn pin_followers(&mut self, current: Arc<Config>, mut followers: Vec<DeploymentId>) {
         let name = current.name.as_str();
-        let versions = members.iter().flat_map(|one| self.state.deployments_named(&one.spec.namespace, &one.spec.name));
-        let follows = |d: &&Arc<Deployment>| !d.deleting && d.follows_config(name) && d.spec.config_refs().contains(&name);
-        let followers: Vec<_> = versions.filter(follows).map(|d| d.id).collect();
+        let follows = |d: &Arc<Deployment>| !d.deleting && d.follows_config(name) && d.spec.config_refs().contains(&name);
+        followers.retain(|id| self.state.deployment(*id).is_some_and(follows));
         if followers.is_empty() {
             return;
         }
@@ -65,7 +73,7 @@ impl Tx<'_> {
 
     /// Sets the files of a record that this log entry has created. A record with the specification of its predecessor began as a
     /// restart and has inherited its files. With other files it is a version, to whose predecessor a rollback returns.
-    pub(super) fn pin_new_version(&mut self, id: DeploymentId, configs: &PinnedConfigs) {
+    pub(in crate::apply) fn pin_new_version(&mut self, id: DeploymentId, configs: &PinnedConfigs) {
         let Some(new) = self.state.deployment(id).filter(|new| new.membership.configs != *configs).cloned() else { return };
         self.edit_deployment(&new, |d| {
             if !d.membership.configs.is_empty() {
@@ -75,7 +83,7 @@ impl Tx<'_> {
         });
     }
 
-    /// Lets a config that a request outside a release has stored take effect: deployments with other contents follow it again.
+    /// Lets a config that a request outside a release has stored take effect for the deployments that get no new version for it.
     pub(in crate::apply) fn unpin_config(&mut self, namespace: &Name, name: &Name) {
         let Some(current) = self.state.config_named(namespace, name).cloned() else { return };
         let others = self.state.config_versions_named(namespace, name).filter(|one| !one.config.has_same_contents(&current));
@@ -85,8 +93,8 @@ impl Tx<'_> {
         }
         let has_other =
             |d: &&Arc<Deployment>| d.membership.configs.get(name.as_str()).is_some_and(|number| others.contains(number));
-        let pinned: Vec<_> =
-            self.state.deployments_in(namespace).filter(|d| !d.deleting).filter(has_other).map(|d| d.id).collect();
+        let stays = |d: &&Arc<Deployment>| !d.deleting && !d.spec.rolls_for(name.as_str());
+        let pinned: Vec<_> = self.state.deployments_in(namespace).filter(stays).filter(has_other).map(|d| d.id).collect();
         for id in &pinned {
             self.edit_membership(*id, |membership| membership.configs.retain(|pinned, _| pinned != name.as_str()));
         }

@@ -37,6 +37,7 @@ impl Tx<'_> {
             configs: PinnedConfigs::new(),
             secrets: PinnedSecrets::new(),
             files: Vec::new(),
+            spared: Vec::new(),
             watch: Span::ZERO,
             failed_member: None,
             deadline,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ring_types::{DeploymentId, Name};
 
 use crate::apply::deployments::ApplyOptions;
-use crate::apply::update::smoke_tests::apply_order;
+use crate::apply::update::order::apply_order;
 use crate::apply::{CommandResult, Tx};
 use crate::commands::refusal::{full_name, name_of, reason};
 use crate::update::release::mounted_by;
@@ -70,7 +70,8 @@ impl Tx<'_> {
             let mut applied = BTreeMap::new();
             for position in apply_order(&requests) {
                 let one = &wanted[position];
-                let outcome = tx.apply_one(&one.request, options, &|version| fitting.contains(&version.id));
+                let restarts = tx.follows_new_dependency(&one.request, &requests);
+                let outcome = tx.apply_one(&one.request, options, &|version| !restarts && fitting.contains(&version.id));
                 applied.insert(position, (tx.join_release(release, one, outcome.id), outcome));
             }
             for (member, outcome) in applied.into_values() {
@@ -79,6 +80,10 @@ impl Tx<'_> {
             }
             Ok(Reply::Deployments(outcomes.clone()))
         })?;
+        for name in release.configs.keys().filter_map(|name| Name::new(name).ok()) {
+            self.update_for_config(&release.namespace, &name, Some(&release.name), options.deadline);
+        }
+        self.restart_dependents(&outcomes, options.deadline);
         for owner in &former_owners {
             self.end_unused_history(&release.namespace, owner);
         }
@@ -139,6 +144,7 @@ impl Tx<'_> {
             image_digest: self.state.deployment(id).and_then(|version| version.image_digest.clone()),
             finished: false,
             replicas_before: wanted.replicas_before,
+            completed: self.state.deployment(id).is_some_and(|version| version.is_completed_worker()),
         }
     }
 
@@ -199,7 +205,7 @@ impl Tx<'_> {
     }
 
     /// Changes the member with this version in all kept releases.
-    fn edit_members_with(&mut self, version: &Deployment, edit: impl Fn(&Release, &mut ReleaseMember)) {
+    pub(in crate::apply) fn edit_members_with(&mut self, version: &Deployment, edit: impl Fn(&Release, &mut ReleaseMember)) {
         let Some(name) = &version.membership.release else { return };
         for old in self.state.releases_named(&version.spec.namespace, name).cloned().collect::<Vec<_>>() {
             let Some(index) = old.members.iter().position(|member| member.deployment == Some(version.id)) else { continue };

@@ -10,10 +10,10 @@ use super::members::{AppliedMembers, WantedMember};
 use crate::apply::Tx;
 use crate::apply::amend::differs_only_in_place;
 use crate::apply::deployments::ApplyOptions;
+use crate::apply::update::restarts::derived_id;
 use crate::apply::update::rollouts::with_replicas;
 use crate::commands::refusal::{full_name, name_of, reason};
 use crate::data::backup::with_current_backups;
-use crate::state::uuid_from;
 use crate::update::release::mounted_by;
 use crate::{
     AbortRelease, ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, RefusalReason, Release, ReleaseMember,
@@ -44,7 +44,7 @@ impl Tx<'_> {
         if !applied.has_changes() && !prunes {
             return Err(reason!(ReleaseRunsAlready, release, number = target.number));
         }
-        self.withdraw_jobs(&newest);
+        self.withdraw_jobs(&newest, Some(&target));
         let restored = Release { author: request.author.clone(), note: request.note.clone(), prune: request.prune, ..restored };
         Ok(self.add_release(restored, applied.outcomes))
     }
@@ -61,7 +61,7 @@ impl Tx<'_> {
             let note = format!("release {number} was aborted");
             return self.undo(&running, (&target, &KeptMembers::new()), request.id_seed, (&request.author, note));
         }
-        self.withdraw_jobs(&running);
+        self.withdraw_jobs(&running, None);
         Ok(ReleaseOutcome { number, created: false, deployments: self.cancel_updates(&running.members, &[]) })
     }
 
@@ -74,7 +74,7 @@ impl Tx<'_> {
         (author, note): (&str, String),
     ) -> Result<ReleaseOutcome, RefusalReason> {
         let (restored, applied) = self.restore((target, kept), ended, seed, ended.deadline)?;
-        self.withdraw_jobs(ended);
+        self.withdraw_jobs(ended, Some(target));
         Ok(self.add_release(Release { author: author.to_owned(), note, ..restored }, applied.outcomes))
     }
 
@@ -92,6 +92,7 @@ impl Tx<'_> {
             configs: target.configs.clone(),
             secrets: target.secrets.clone(),
             files: target.files.clone(),
+            spared: newest.spared.clone(),
             ..self.next_release(&target.namespace, &target.name, deadline)
         };
         let (mut wanted, mut amended) = (Vec::new(), Vec::new());
@@ -145,10 +146,11 @@ impl Tx<'_> {
         WantedMember { request, image_digest: member.image_digest.clone(), skipped_dependencies, replicas_before }
     }
 
-    /// The wanted version, if a user has stopped it. A rollback keeps the number of instances, so it does not start this worker.
+    /// The wanted version, if a user has stopped it, or if it can be a step that has ended. A rollback starts neither.
     fn stopped_version(&self, target: &Release, wanted: &WantedMember) -> Option<DeploymentId> {
         let current = self.state.deployment_named(&target.namespace, &wanted.request.spec.name)?;
-        let is_stopped = current.stopped && current.spec.kind == Kind::Worker;
+        let has_ended = current.is_finished_worker() && current.spec.may_be_step();
+        let is_stopped = (current.stopped && current.spec.kind == Kind::Worker) || has_ended;
         let is_wanted =
             || differs_only_in_place(current, &wanted.request) && wanted.has_contents_of(self.state, current, &target.configs);
         (is_stopped && is_wanted()).then_some(current.id)
@@ -191,24 +193,16 @@ impl Tx<'_> {
 
     /// Deletes the jobs of an undone release that have not started, because they would run beside the restored version. A job that
     /// may have started stays, since an interrupted migration does more harm.
-    fn withdraw_jobs(&mut self, undone: &Release) {
+    fn withdraw_jobs(&mut self, undone: &Release, target: Option<&Release>) {
         let cause = format!("release {} of '{}' was undone before the job started", undone.number, undone.name);
-        for id in
-            undone.members.iter().filter(|member| member.runs_once() && !member.finished).filter_map(|member| member.deployment)
-        {
+        let was_step =
+            |member: &ReleaseMember| target.and_then(|one| one.member(&member.spec.name)).is_some_and(|old| old.completed);
+        let open = undone.members.iter().filter(|member| (member.runs_once() || was_step(member)) && !member.finished);
+        for id in open.filter_map(|member| member.deployment) {
             let waits = |job: &Arc<Deployment>| !job.is_finished_job() && self.state.instances_of(id).all(|i| i.never_ran());
             if self.state.deployment(id).is_some_and(waits) {
                 self.delete_deployment(id, &cause);
             }
         }
     }
-}
-
-/// The id of a new version. All its digits depend on `index`, because users name a deployment by a part of its id.
-fn derived_id(seed: DeploymentId, index: u128) -> DeploymentId {
-    /// 2^128 divided by the golden ratio, which spreads consecutive numbers evenly.
-    const SPREAD: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
-    /// The version and the variant of a UUID.
-    const FIXED_BITS: u128 = (0xf << 76) | (0x3 << 62);
-    DeploymentId(uuid_from(seed.0.as_u128() ^ (index.wrapping_mul(SPREAD) & !FIXED_BITS)))
 }

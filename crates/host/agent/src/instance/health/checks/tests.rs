@@ -17,6 +17,7 @@ fn spec(readiness: bool) -> CheckSpec {
         min_healthy_time: Span::seconds(10),
         start_period: Span::ZERO,
         start_interval: None,
+        implicit_readiness: false,
     }
 }
 
@@ -125,6 +126,20 @@ fn every_readiness_check_has_to_pass_and_others_do_not_matter() {
     }
     let health = checks.health(Span::seconds(10));
     assert_eq!((health.ready, fails(&health)), (true, vec![2]));
+}
+
+#[test]
+fn without_a_readiness_check_each_check_holds_requests_back_while_it_fails() {
+    let implicit = CheckSpec { implicit_readiness: true, ..spec(false) };
+    let mut checks = Checks::new(&[implicit.clone(), spec(false)], Span::ZERO, None);
+    assert!(!checks.health(Span::seconds(100)).ready);
+    let probes = [false, true, false, false, false, true].into_iter().zip((0..).step_by(2000));
+    let ready: Vec<_> = probes.map(|(healthy, at)| probe(&mut checks, at, healthy).ready).collect();
+    assert_eq!(ready, [false, true, true, true, false, true]);
+
+    let mut checks = Checks::new(&[spec(true), implicit], Span::ZERO, None);
+    probe(&mut checks, 0, true);
+    assert!(checks.health(Span::seconds(10)).ready, "a readiness check decides alone");
 }
 
 #[test]

@@ -37,6 +37,7 @@ fn check(kind: Probe) -> CheckSpec {
         min_healthy_time: Span::ZERO,
         start_period: Span::ZERO,
         start_interval: None,
+        implicit_readiness: false,
     }
 }
 

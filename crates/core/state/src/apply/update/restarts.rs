@@ -1,0 +1,108 @@
+//! Restarts that reach beyond one deployment: to the dependents with `restart`, and to the jobs that decide its build.
+
+use std::collections::BTreeSet;
+use std::slice::from_ref;
+use std::sync::Arc;
+
+use ring_types::{DeploymentId, Kind, Name, Span};
+
+use crate::apply::deployments::ApplyOptions;
+use crate::apply::{CommandResult, Tx};
+use crate::state::uuid_from;
+use crate::{ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, ReplaceDeployment, Reply};
+
+impl Tx<'_> {
+    pub(in crate::apply) fn restart_with_dependents(&mut self, request: &ReplaceDeployment) -> CommandResult {
+        let mut reply = self.restart_member(request, Self::restart_deployment)?;
+        if let Reply::Deployments(outcomes) = &mut reply {
+            let dependents = self.restart_dependents(outcomes, ApplyOptions::new(false, request.rollout_deadline).deadline);
+            outcomes.extend(dependents);
+        }
+        Ok(reply)
+    }
+
+    pub(in crate::apply) fn restart_after_jobs(&mut self, request: &ReplaceDeployment) -> CommandResult {
+        let worker = self.find_replaceable(request)?;
+        let jobs = self.state.jobs_with_tag_of(&worker).into_iter().map(|job| job.version).filter(|job| job.is_finished_work());
+        let jobs: Vec<_> = jobs.map(|job| (job.id, job.spec.name.to_string())).collect();
+        let mut reply = self.restart_with_dependents(request)?;
+        let is_repeated = |name: &String| jobs.iter().any(|(_, job)| job == name);
+        self.edit_membership(request.successor, |membership| membership.skipped_dependencies.retain(|name| !is_repeated(name)));
+        for (index, (id, _)) in (1..).zip(&jobs) {
+            let rerun = ReplaceDeployment { id: *id, successor: derived_id(request.successor, index), ..*request };
+            if let (Reply::Deployments(all), Reply::Deployments(one)) =
+                (&mut reply, self.restart_member(&rerun, Self::restart_deployment)?)
+            {
+                all.extend(one);
+            }
+        }
+        Ok(reply)
+    }
+
+    /// Whether the worker of a request restarts, because an earlier one of `requests` has replaced its dependency.
+    pub(in crate::apply) fn follows_new_dependency(&self, request: &ApplyDeployment, requests: &[ApplyDeployment]) -> bool {
+        let spec = &request.spec;
+        let is_new = |name: &String| {
+            let version = Name::new(name).ok().and_then(|name| self.state.deployment_named(&spec.namespace, &name));
+            version.is_some_and(|version| requests.iter().any(|other| other.id == version.id))
+        };
+        spec.depends_on.iter().any(|one| one.restart && is_new(&one.deployment))
+            && self.state.deployment_named(&spec.namespace, &spec.name).is_some_and(|current| has_connected(current))
+    }
+
+    /// Restarts the other workers that have `restart` for one of the new versions, and then their dependents.
+    pub(in crate::apply) fn restart_dependents(
+        &mut self,
+        outcomes: &[DeploymentOutcome],
+        deadline: Span,
+    ) -> Vec<DeploymentOutcome> {
+        let is_new = |one: &&DeploymentOutcome| {
+            matches!(one.outcome, DeploymentChange::Created | DeploymentChange::Replaced(_) | DeploymentChange::Updated(_))
+        };
+        let mut open: Vec<_> = outcomes.iter().filter(is_new).map(|one| one.id).collect();
+        let (handled, mut restarted) = (outcomes.iter().map(|one| one.id).collect::<BTreeSet<_>>(), Vec::new());
+        while let Some(new) = open.pop().and_then(|id| self.state.deployment(id)).cloned() {
+            let (namespace, name) = (&new.spec.namespace, &new.spec.name);
+            // A restarted worker waits for its dependencies, so `has_connected` also ends the search.
+            let follows = |d: &&Arc<Deployment>| {
+                let is_current = self.state.deployment_named(namespace, &d.spec.name).is_some_and(|current| current.id == d.id);
+                let asks = d.spec.depends_on.iter().any(|one| one.restart && one.deployment == name.as_str());
+                asks && is_current && has_connected(d) && !handled.contains(&d.id)
+            };
+            let dependents = self.state.dependents_of(namespace, name).filter_map(|id| self.state.deployment(id));
+            for worker in dependents.filter(follows).cloned().collect::<Vec<_>>() {
+                let outcome = self.restart_unasked(&worker, deadline);
+                open.extend(outcome.iter().map(|one| one.id));
+                restarted.extend(outcome);
+            }
+        }
+        restarted
+    }
+
+    /// Restarts a worker for which the request has no id. A running update begins again. None if the worker cannot start now.
+    pub(super) fn restart_unasked(&mut self, worker: &Deployment, deadline: Span) -> Option<DeploymentOutcome> {
+        let successor = derived_id(worker.id, self.revision.0.into());
+        let request = ReplaceDeployment { id: worker.id, successor, rollout_deadline: Some(deadline) };
+        let Ok(Reply::Deployments(mut outcomes)) = self.restart_member(&request, Self::replace_with_copy) else { return None };
+        let outcome = outcomes.pop()?;
+        // An undecided canary stays one, because its version is untested. It has run beside the same parent so far.
+        if worker.is_canary() {
+            self.start_canaries(from_ref(&outcome)).ok()?;
+        }
+        Some(outcome)
+    }
+}
+
+/// Instances of this worker can be connected to the former version of a dependency.
+fn has_connected(worker: &Deployment) -> bool {
+    worker.spec.kind == Kind::Worker && worker.released && !worker.stopped && !worker.is_finished_worker()
+}
+
+/// The id of a new version. All its digits depend on `index`, because users name a deployment by a part of its id.
+pub(super) fn derived_id(seed: DeploymentId, index: u128) -> DeploymentId {
+    /// 2^128 divided by the golden ratio, which spreads consecutive numbers evenly.
+    const SPREAD: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
+    /// The version and the variant of a UUID.
+    const FIXED_BITS: u128 = (0xf << 76) | (0x3 << 62);
+    DeploymentId(uuid_from(seed.0.as_u128() ^ (index.wrapping_mul(SPREAD) & !FIXED_BITS)))
+}
