@@ -144,6 +144,10 @@ impl Runtime for DockerRuntime {
         prepared
     }
 
+    async fn inherit_files(&self, from: InstanceId, to: InstanceId) -> Result<(), RuntimeError> {
+        crate::inherit::inherit_files(&self.containers, from, to).await
+    }
+
     async fn start(&self, instance: InstanceId) -> Result<(), RuntimeError> {
         let refused = match self.starts.start(&self.containers, instance).await {
             Err(error) if error.kind == RuntimeErrorKind::Start(StartFailure::Network) => error,

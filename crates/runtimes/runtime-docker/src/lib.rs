@@ -41,6 +41,7 @@ mod freeze;
 mod health;
 mod http;
 mod image;
+mod inherit;
 mod interruptions;
 mod labels;
 mod logs;

@@ -9,6 +9,7 @@
 mod cluster_network;
 mod common;
 mod docker;
+mod files;
 mod host;
 mod images;
 mod mounts;

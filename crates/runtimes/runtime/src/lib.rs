@@ -105,6 +105,13 @@ pub trait Runtime: Send + Sync + 'static {
         None
     }
 
+    /// Gives the prepared instance `to` the files that the ended instance `from` has added, changed or deleted outside its mounts.
+    /// Both have the same specification. After an error or a cancellation, `to` can have a part of them.
+    async fn inherit_files(&self, from: InstanceId, to: InstanceId) -> Result<(), RuntimeError> {
+        let _ = (from, to);
+        Err(RuntimeError::other(format!("the {} runtime cannot copy them", self.kind())))
+    }
+
     /// Starts a prepared instance at most once. An instance that was started before stays unchanged. Returns after the process
     /// was seen alive or has exited.
     ///

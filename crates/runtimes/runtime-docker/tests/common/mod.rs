@@ -177,6 +177,11 @@ impl Daemon {
     }
 
     pub(crate) fn import_as(&self, image: &str, options: &[&str]) {
+        self.import_with(image, options, |_| ());
+    }
+
+    /// `fill` adds files to the root folder of the image.
+    pub(crate) fn import_with(&self, image: &str, options: &[&str], fill: impl FnOnce(&Path)) {
         let dir = tempfile::tempdir().unwrap();
         let bin = dir.path().join("bin");
         std::fs::create_dir(&bin).unwrap();
@@ -184,7 +189,9 @@ impl Daemon {
         for applet in APPLETS {
             std::os::unix::fs::symlink("busybox", bin.join(applet)).unwrap();
         }
-        let tar = Command::new("tar").arg("-C").arg(dir.path()).args(["-c", "bin"]).output().unwrap();
+        fill(dir.path());
+        let names = std::fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name());
+        let tar = Command::new("tar").arg("-C").arg(dir.path()).arg("-c").args(names).output().unwrap();
         assert!(tar.status.success());
         let mut import = Command::new("docker")
             .args(["-H", &self.host, "import"])
