@@ -19,13 +19,22 @@ pub(super) struct AssignmentSet {
     unsent: BTreeSet<InstanceId>,
     /// Instances whose assignments had no image digest and can still get one, sorted by deployment.
     without_digest: BTreeSet<(DeploymentId, InstanceId)>,
+    /// Instances whose containers the node keeps for their files. An instance on another node can end that.
+    holding_files: BTreeSet<InstanceId>,
     /// The last list of anonymous volumes that the node has received.
     kept_volumes: Option<KeptVolumes>,
 }
 
 impl AssignmentSet {
     pub(super) fn new(node: NodeId) -> Self {
-        Self { node, instances: BTreeMap::new(), unsent: BTreeSet::new(), without_digest: BTreeSet::new(), kept_volumes: None }
+        Self {
+            node,
+            instances: BTreeMap::new(),
+            unsent: BTreeSet::new(),
+            without_digest: BTreeSet::new(),
+            holding_files: BTreeSet::new(),
+            kept_volumes: None,
+        }
     }
 
     /// Returns all assignments of the node. The agent removes instances that are not in this list.
@@ -33,6 +42,7 @@ impl AssignmentSet {
         self.instances.clear();
         self.unsent.clear();
         self.without_digest.clear();
+        self.holding_files.clear();
         let mut jobs = BTreeSet::new();
         let assignments = state.instances_on(self.node).filter_map(|i| self.add(state, i, &mut jobs)).collect();
         self.kept_volumes = None;
@@ -70,6 +80,7 @@ impl AssignmentSet {
                 }
                 Some(_) => {}
                 None if self.instances.remove(&id).is_some() => {
+                    self.holding_files.remove(&id);
                     self.without_digest.retain(|(_, instance)| *instance != id);
                     message.removed.push(id.to_string());
                 }
@@ -107,12 +118,18 @@ impl AssignmentSet {
     fn is_changed(&self, state: &State, instance: &Instance) -> bool {
         let waits = self.without_digest.contains(&(instance.deployment, instance.id));
         self.instances.get(&instance.id) != Some(&instance.generation)
+            || self.holding_files.contains(&instance.id) != holds_files(state, instance)
             || (waits && state.pinned_image_digest(instance.deployment).is_some())
     }
 
     fn add(&mut self, state: &State, instance: &Instance, jobs: &mut BTreeSet<DeploymentId>) -> Option<Assignment> {
         self.instances.insert(instance.id, instance.generation);
         let assignment = assignment(state, instance, jobs)?;
+        if assignment.holds_files {
+            self.holding_files.insert(instance.id);
+        } else {
+            self.holding_files.remove(&instance.id);
+        }
         let waits = assignment.image_digest.is_none() && instance.state < InstanceState::Starting;
         let place = (instance.deployment, instance.id);
         if waits {
@@ -128,6 +145,8 @@ impl AssignmentSet {
 /// limit of a message.
 fn assignment(state: &State, instance: &Instance, jobs: &mut BTreeSet<DeploymentId>) -> Option<Assignment> {
     let deployment = state.deployment(instance.deployment)?;
+    let sources =
+        if instance.state < InstanceState::Starting { state.file_sources(deployment, instance.slot) } else { Vec::new() };
     Some(Assignment {
         instance_id: instance.id.to_string(),
         generation: instance.generation.0,
@@ -142,11 +161,18 @@ fn assignment(state: &State, instance: &Instance, jobs: &mut BTreeSet<Deployment
         exact_image: deployment.exact_image,
         hold: instance.hold,
         host_suffix: instance.host_suffix.map(|suffix| suffix.0),
+        holds_files: holds_files(state, instance),
+        file_sources: sources.iter().filter(|one| one.node == instance.node).map(|one| one.id.to_string()).collect(),
         gpus: instance.gpus.clone(),
         network_address: instance.network_address.map(u32::from),
         namespace_key: state.namespace(&deployment.spec.namespace).map(|namespace| namespace_key(namespace)),
         schedule: deployment.run.as_ref().map_or_default(|run| run.schedule.to_string()),
     })
+}
+
+/// Other goals keep the container anyway.
+fn holds_files(state: &State, instance: &Instance) -> bool {
+    instance.goal == Goal::Remove && state.holds_files(instance)
 }
 
 const fn goal_number(goal: Goal) -> i32 {

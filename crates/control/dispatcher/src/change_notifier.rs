@@ -185,9 +185,11 @@ impl Inner {
                 self.notify(Topic::Node(instance.node), key);
                 self.notify(Topic::Instance(*id), key);
                 self.notify_deployment(before, after, instance.deployment);
+                self.notify_file_holders(after, instance.deployment);
             }
             RowKey::Deployment(id) => {
                 self.notify_deployment(before, after, *id);
+                self.notify_file_holders(after, *id);
                 if before.deployment(*id).is_none()
                     && let Some(new) = after.deployment(*id)
                 {
@@ -218,6 +220,15 @@ impl Inner {
             RowKey::Member(_) => self.notify(Topic::Cluster, key),
             key if affects_trust(key) => self.notify(Topic::Cluster, key),
             _ => {}
+        }
+    }
+
+    /// A start on another node, a deletion or a scaling can end the need for a container: see [`State::holds_files`].
+    fn notify_file_holders(&self, state: &State, id: DeploymentId) {
+        if state.deployment(id).is_some_and(|worker| worker.spec.stable_name) {
+            for instance in state.instances_of(id).filter(|one| one.goal == ring_types::Goal::Remove) {
+                self.notify(Topic::Node(instance.node), &RowKey::Instance(instance.id));
+            }
         }
     }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod backup;
 pub(crate) mod backup_retention;
+mod container_files;
 pub(crate) mod lineage;
 pub(crate) mod node_data;
 pub(crate) mod precedent;

@@ -84,3 +84,30 @@ fn a_node_receives_each_change_of_the_volumes_to_keep() {
     assert_eq!(kept(sent.change(&state, &keys)), Some(vec!["0a1b".to_owned()]));
     assert_eq!(sent.change(&state, &keys), None, "an unchanged list is not sent again");
 }
+
+#[test]
+fn a_node_keeps_a_removed_container_until_its_successor_has_started() {
+    let (mut state, mut sent) = (cluster_with(|spec| spec.stable_name = true), AssignmentSet::new(NODE));
+    let tell = |state: &mut State, report| run(state, Command::Report { node: NODE, epoch: None, reports: vec![report] });
+    let started = |number, state| ring_state::InstanceReport {
+        started_at: Some(ring_types::Timestamp(1)),
+        ..ring_state::InstanceReport::new(instance(number), state)
+    };
+    let (outcome, finished_at) = (ring_types::ExitOutcome::Code(1), ring_types::Timestamp(1));
+    let exit = Some(ring_types::ExitStatus { outcome, started_at: None, finished_at, node: NODE });
+    tell(&mut state, ring_state::InstanceReport { exit, ..started(0, InstanceState::Exited) });
+    let (id, deployment) = (instance(2), crate::fixtures::DEPLOYMENT);
+    let create = Action::CreateInstance { id, deployment, slot: 0, attempt: 2, node: NODE, restart: true, hold: false };
+    let remove = Action::SetGoal { instance: instance(0), goal: Goal::Remove, cause: None };
+    run(&mut state, Command::Plan { actions: vec![remove, create] });
+    let all = sent.complete(&state).assignments;
+    assert!(all[0].holds_files);
+    assert_eq!(all[2].file_sources, [instance(0).to_string()]);
+
+    let epoch = state.node(NODE).unwrap().epoch;
+    run(&mut state, Command::Claim { node: NODE, epoch, instances: vec![id] });
+    assert_eq!(sent.change(&state, &changed(&[0, 2])), None);
+    tell(&mut state, started(2, InstanceState::Running));
+    let released = sent.change(&state, &changed(&[0, 2])).unwrap().assignments;
+    assert_eq!(released.iter().map(|one| one.holds_files).collect::<Vec<_>>(), [false]);
+}

@@ -65,6 +65,6 @@ fn first_suffix(deployment: &Deployment, slot: u32) -> HostSuffix {
     HostSuffix(Uuid::new_v5(&Uuid::nil(), name.as_bytes()).as_fields().0)
 }
 
-pub(super) fn keeps_host_names(deployment: &Deployment) -> bool {
+fn keeps_host_names(deployment: &Deployment) -> bool {
     deployment.spec.stable_name && deployment.spec.kind == Kind::Worker
 }

@@ -94,7 +94,7 @@ impl Tx<'_> {
             return;
         }
         let corrected = before.state == InstanceState::Lost && after.exit != before.exit;
-        self.record_transition_events(before, &after, corrected);
+        self.record_transition_events(before, &after, corrected, report.lost_files.as_deref());
         self.record_health_events(before, &after);
         if after.memory_kills > before.memory_kills {
             self.record_memory_kill(&after);
@@ -180,13 +180,16 @@ impl Tx<'_> {
         }
     }
 
-    fn record_transition_events(&mut self, before: &Instance, after: &Instance, corrected: bool) {
+    fn record_transition_events(&mut self, before: &Instance, after: &Instance, corrected: bool, lost_files: Option<&str>) {
         let place = || EventSubject::instance(after);
         let node = self.state.node(after.node).map_or_else(|| after.node.to_string(), |n| n.name.to_string());
         let reached = |state: InstanceState| before.state < state && after.state >= state;
         if reached(InstanceState::Running) && after.started_at.is_some() && before.state != InstanceState::Lost {
-            let message = format!("started on {node}");
-            self.event(after.deployment, EventLevel::Info, EventKind::InstanceStarted, place(), message);
+            let loss =
+                lost_files.map(|cause| format!(" without the files that the last instance had outside of volumes: {cause}"));
+            let level = if loss.is_some() { EventLevel::Warning } else { EventLevel::Info };
+            let message = format!("started on {node}{}", loss.unwrap_or_default());
+            self.event(after.deployment, level, EventKind::InstanceStarted, place(), message);
         }
         if let Some(exit) = after.exit.as_deref().filter(|_| before.exit != after.exit) {
             let level = if exit.success() && after.interruption.is_none() { EventLevel::Info } else { EventLevel::Warning };

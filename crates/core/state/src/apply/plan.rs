@@ -8,7 +8,6 @@ use ring_types::{
     Timestamp, UnknownExit,
 };
 
-use super::host_names::keeps_host_names;
 use super::{CommandResult, EventSubject, Tx};
 use crate::workloads::finished::is_final_for_jobs;
 use crate::{Action, Deployment, EventKind, EventLevel, Instance, Node, Reply, RowKey, Scale, Strategy};
@@ -139,9 +138,9 @@ impl Tx<'_> {
     }
 
     fn record_assignment(&mut self, deployment: &Deployment, planned: &PlannedInstance, node: &Node) {
-        // Compose restarts the same container, so its users expect these files.
-        let loses_files = planned.restart && keeps_host_names(deployment) && !deployment.spec.image.is_empty();
-        let note = if loses_files { "; the restart discards all files outside of volumes" } else { "" };
+        let sources = self.state.file_sources(deployment, planned.slot);
+        let moves = sources.iter().find(|source| source.started_at.is_some()).is_some_and(|source| source.node != node.id);
+        let note = if moves { "; the move discards the files outside of volumes" } else { "" };
         let place = || EventSubject(Some(planned.id), Some(planned.node));
         let message = format!("assigned to {}{note}", node.name);
         self.event(deployment.id, EventLevel::Info, EventKind::InstanceAssigned, place(), message);

@@ -40,6 +40,8 @@ pub struct InstanceReport {
     pub local_image: bool,
     /// Where a running worker with data looks for its files. Its image can have these settings too, and only the node knows that.
     pub data_paths: DataPaths,
+    /// Why the instance has started without the files of its [sources](crate::State::file_sources).
+    pub lost_files: Option<String>,
 }
 
 impl InstanceReport {
@@ -64,6 +66,7 @@ impl InstanceReport {
             memory_kills: 0,
             local_image: false,
             data_paths: DataPaths::new(),
+            lost_files: None,
         }
     }
 

@@ -42,6 +42,10 @@ pub struct Assignment {
     pub network_address: Option<Ipv4Addr>,
     /// The instance has the host name of its slot.
     pub host_suffix: Option<HostSuffix>,
+    /// The removal waits, because a later instance may need the files. It changes within a generation.
+    pub holds_files: bool,
+    /// See [`ring_state::State::file_sources`]. It contains only instances of this node.
+    pub file_sources: Vec<InstanceId>,
 }
 
 impl Assignment {

@@ -129,11 +129,13 @@ fn merge_earlier(report: &mut InstanceReport, earlier: InstanceReport) {
         memory_kills,
         local_image,
         data_paths,
+        lost_files,
     } = earlier;
     report.state = report.state.max(state);
     report.address = report.address.take().or(address);
     report.image_digest = report.image_digest.take().or(image_digest);
     report.local_image |= local_image;
+    report.lost_files = report.lost_files.take().or(lost_files);
     report.started_at = report.started_at.or(started_at);
     report.exit = report.exit.take().or(exit);
     report.obstacle = report.obstacle.or(obstacle);

@@ -87,6 +87,9 @@ pub struct Record {
     /// The process of a worker: see [`ring_runtime::Runtime::process`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process: Option<String>,
+    /// See [`ring_state::InstanceReport::lost_files`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_files: Option<String>,
 }
 
 impl Record {

@@ -120,6 +120,7 @@ fn before_start(facts: &InstanceFacts<'_>, record: &Record) -> Step {
                 phase: Phase::Starting,
                 image_digest: prepared.image_digest.clone(),
                 host_boot: facts.host_boot.to_owned(),
+                lost_files: facts.run_state.lost_files.clone(),
                 ..record.clone()
             };
             Step::Write(Box::new(record), Durability::Fsync)
@@ -220,6 +221,7 @@ fn exited(facts: &InstanceFacts<'_>, record: &Record) -> Step {
         (Some(Observed::Running { .. }), _) => Step::Stop(record.stop_grace),
         (None, _) if facts.run_state.has_changed => Step::Inspect,
         (_, Goal::Run | Goal::Stop) => Step::Wait,
+        _ if matches!(facts.desired, Desired::Assigned(assignment) if assignment.holds_files) => Step::Wait,
         (None, Goal::Remove) => Step::Inspect,
         (Some(Observed::Absent), Goal::Remove) => {
             Step::Write(Box::new(Record { phase: Phase::Removed, ..record.clone() }), Durability::Fsync)

@@ -3,6 +3,7 @@
 mod clearing;
 mod client;
 mod data;
+mod files;
 mod interruption;
 mod prepare;
 mod watch;
@@ -32,6 +33,7 @@ use crate::short_id::short_id;
 pub(crate) trait Neighbours: Send + Sync {
     fn current_uploads(&self, namespace: &Name) -> BTreeSet<String>;
     fn has_other_writer(&self, instance: InstanceId, spec: &Specification, slot_volumes: &AnonymousVolumes) -> bool;
+    fn may_run(&self, instance: InstanceId) -> bool;
 }
 
 /// The removal of an ended job from its runtime.
@@ -63,6 +65,8 @@ pub(crate) struct InstanceTask {
     asked_process: bool,
     /// The volumes have received the uploads since the last preparation.
     volumes_updated: bool,
+    /// The number of failed attempts to copy the files of the predecessor.
+    failed_copies: u32,
     /// The slot for which this run has remembered the data folders. A running instance can move to a lower slot.
     folders_slot: Option<u32>,
     clearing: Clearing,
@@ -107,6 +111,7 @@ impl InstanceTask {
             exit_watch: None,
             asked_process: false,
             volumes_updated: false,
+            failed_copies: 0,
             folders_slot: None,
             clearing: Clearing::Unplanned,
             desired: Desired::Unknown,
@@ -277,6 +282,7 @@ impl InstanceTask {
             Step::Write(record, _) if record.phase == Phase::Starting && self.needs_volume_update() => {
                 self.update_volumes().await?;
             }
+            Step::Write(record, _) if record.phase == Phase::Starting && self.needs_files() => self.inherit_files().await?,
             Step::Write(record, durability) => self.write(*record, durability).await?,
             Step::Prepare => self.prepare().await?,
             Step::Start => self.start().await?,

@@ -95,6 +95,8 @@ fn assignment(
         gpus: message.gpus,
         network_address: message.network_address.map(Into::into),
         host_suffix: message.host_suffix.map(ring_types::network::HostSuffix),
+        holds_files: message.holds_files,
+        file_sources: message.file_sources.iter().filter_map(|id| id.parse().ok()).collect(),
     })
 }
 
@@ -171,6 +173,8 @@ mod tests {
             network_address: None,
             namespace_key: None,
             host_suffix: None,
+            holds_files: false,
+            file_sources: Vec::new(),
             schedule: String::new(),
         }
     }

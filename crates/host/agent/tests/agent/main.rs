@@ -10,6 +10,7 @@ mod connection;
 mod crashes;
 mod data;
 mod exec;
+mod files;
 mod gpus;
 mod health;
 mod host;

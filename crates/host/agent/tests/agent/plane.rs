@@ -36,6 +36,9 @@ pub(crate) struct Known {
     pub(crate) outcome: Option<ExitOutcome>,
     pub(crate) since: u64,
     pub(crate) hold: bool,
+    pub(crate) holds_files: bool,
+    /// The instances that held files at the assignment.
+    pub(crate) file_sources: Vec<String>,
     pub(crate) slot: u32,
     pub(crate) gpus: Vec<String>,
     pub(crate) image_digest: Option<String>,
@@ -166,6 +169,8 @@ impl Plane {
             outcome: None,
             since,
             hold,
+            holds_files: false,
+            file_sources: state.instances.iter().filter(|(_, one)| one.holds_files).map(|(id, _)| id.to_string()).collect(),
             image_digest,
             slot: 0,
             spec: state.next_spec.take(),
@@ -238,6 +243,8 @@ impl Plane {
             gpus: known.gpus.clone(),
             network_address: None,
             host_suffix: None,
+            holds_files: known.holds_files,
+            file_sources: known.file_sources.clone(),
             namespace_key: Some(NAMESPACE_KEY),
             schedule: String::new(),
         }

@@ -147,5 +147,8 @@ pub(crate) fn assignment(view: &State, instance: &Instance) -> Option<Assignment
         gpus: instance.gpus.clone(),
         network_address: instance.network_address,
         host_suffix: instance.host_suffix,
+        // The model of a runtime has no files outside of volumes.
+        holds_files: false,
+        file_sources: Vec::new(),
     })
 }

@@ -7,6 +7,7 @@ use ring_runtime::{AnonymousVolumes, Runtime};
 use ring_types::{InstanceId, Name, Specification};
 
 use super::Instances;
+use crate::instance::mailbox::Presence;
 use crate::instance::task::Neighbours;
 use crate::observation::search::LiveInstances;
 
@@ -17,6 +18,10 @@ impl Neighbours for Instances {
 
     fn has_other_writer(&self, instance: InstanceId, spec: &Specification, slot_volumes: &AnonymousVolumes) -> bool {
         self.has_other_writer(instance, spec, slot_volumes)
+    }
+
+    fn may_run(&self, instance: InstanceId) -> bool {
+        self.state().entries.get(&instance).is_some_and(|known| known.mailbox.presence() == Presence::MayRun)
     }
 }
 

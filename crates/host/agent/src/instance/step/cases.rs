@@ -39,6 +39,8 @@ pub(crate) fn assignment(state: InstanceState, goal: Goal) -> Assignment {
         gpus: Vec::new(),
         network_address: None,
         host_suffix: None,
+        holds_files: false,
+        file_sources: Vec::new(),
     }
 }
 
@@ -67,6 +69,7 @@ pub(crate) fn record(phase: Phase) -> Record {
         job: true,
         volumes: ring_runtime::AnonymousVolumes::new(),
         process: None,
+        lost_files: None,
         obstacle: None,
         interruption: None,
         attached: false,

@@ -60,6 +60,10 @@ pub struct RunState {
     pub revived: bool,
     /// An instance that the cluster has given up may still write to the data of this instance.
     pub other_writer: bool,
+    /// The prepared instance has the files of its predecessor.
+    pub has_files: bool,
+    /// Why it cannot get them.
+    pub lost_files: Option<String>,
     /// How the host has caused the observed exit.
     pub interruption: Option<Interruption>,
     /// The progress of a shutdown of the host.
@@ -299,6 +303,7 @@ impl InstanceFacts<'_> {
             job: assignment.spec.kind == Kind::Job,
             volumes: AnonymousVolumes::new(),
             process: None,
+            lost_files: None,
             interruption: None,
         }
     }
@@ -455,6 +460,7 @@ impl InstanceFacts<'_> {
             data_paths: self.run_state.data_paths.clone().filter(|_| runs).unwrap_or_default(),
             process_ended: runs && self.has_ended(record),
             memory_kills: self.run_state.memory_kills,
+            lost_files: record.lost_files.clone(),
             ..InstanceReport::new(self.instance, state)
         }))
     }

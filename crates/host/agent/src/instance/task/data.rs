@@ -102,6 +102,7 @@ impl InstanceTask {
         let other_writer = match (&self.desired, self.instances.upgrade()) {
             (Desired::Assigned(assignment), Some(all)) if may_start => {
                 all.has_other_writer(self.instance, &assignment.spec, &self.grant.slot_volumes)
+                    || assignment.file_sources.iter().any(|source| all.may_run(*source))
             }
             _ => false,
         };

@@ -32,7 +32,7 @@ impl InstanceTask {
         };
         let (context, mailbox) = (Arc::clone(&self.context), Arc::clone(&self.mailbox));
         let (images, current) = (self.grant.images.clone(), self.current_uploads(&assignment));
-        self.volumes_updated = false;
+        (self.volumes_updated, self.run_state.has_files) = (false, false);
         // A host path can be on an unresponsive file system. So an update also cancels its check.
         let mut preparing = Box::pin(async {
             let prepared = data::prepare(&context, &*runtime, &workload, &assignment, (&images, &current)).await;
