@@ -3,12 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use ring_state::{Deployment, Instance, RejectedNodes, RejectionReason};
-use ring_types::{NodeId, NodeStatus};
+use ring_state::{Deployment, Instance, Node, RejectedNodes, RejectionReason};
+use ring_types::{NodeId, NodeStatus, StopCause};
 
 use super::rejections::RejectionCounts;
+use super::score::recent_failures;
 use super::{Group, InstanceCounts, NoFeasibleNode, Placer};
 use crate::transfers::has_runtime;
+
+/// A move discards the files of a container, so a single failed start does not cause one.
+const FAILURES_BEFORE_MOVE: u32 = 3;
 
 /// The only node for a slot.
 #[derive(Clone)]
@@ -44,7 +48,7 @@ impl<'a> Placer<'a> {
         }
         Some(Ok(match state.home_node(deployment, slot).or(data.filter(|_| spec.has_replica_volumes())) {
             Some(node) => Home { node, reason: (!spec.every_node).then(|| self.data_reason(slot, node)) },
-            None => self.address_home(deployment)?,
+            None => self.address_home(deployment).or_else(|| self.files_home(deployment))?,
         }))
     }
 
@@ -96,6 +100,24 @@ impl<'a> Placer<'a> {
         let others = self.state.node_count().saturating_sub(1) as u32;
         let reason = (others > 0).then_some(RejectedNodes { reason: RejectionReason::Constraint(rule), nodes: others });
         Some(Home { node: node.id, reason })
+    }
+
+    /// A restart waits for a node with its files while a running instance would not be replaced either.
+    fn files_home(&self, deployment: &Deployment) -> Option<Home> {
+        let node = self.files_node(deployment).filter(|node| node.schedulable && !node.is_excluded(&deployment.spec))?;
+        let outage = node.outage(deployment.spec.runtime);
+        let is_lost = node.status == NodeStatus::Lost || outage.is_some_and(|outage| outage.lost);
+        let may_return = !is_lost && (node.status == NodeStatus::Unreachable || outage.is_some());
+        may_return.then(|| Home { node: node.id, reason: Some(self.data_reason(self.slot, node.id)) })
+    }
+
+    /// The node on which the current slot would keep its files outside of volumes.
+    pub(super) fn files_node(&self, deployment: &Deployment) -> Option<&'a Node> {
+        let sources = self.state.file_sources(deployment, self.slot);
+        let last = sources.into_iter().find(|source| source.started_at.is_some())?;
+        let is_broken = deployment.start_failures >= FAILURES_BEFORE_MOVE
+            && recent_failures(self.state, deployment).any(|failed| failed.node == last.node);
+        self.state.node(last.node).map(AsRef::as_ref).filter(|_| !is_broken && last.stop_cause != Some(StopCause::Rebalanced))
     }
 
     pub(super) fn place_at_home(

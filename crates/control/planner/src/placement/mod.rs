@@ -177,6 +177,9 @@ impl<'a> Placer<'a> {
         if let Some(home) = self.home.clone() {
             return self.place_at_home(home?, deployment, counts);
         }
+        if let Some(node) = self.files_node(deployment).and_then(|node| self.place_on(node.id, deployment, counts).ok()) {
+            return Ok(node);
+        }
         let class = placement_class(self.state, deployment);
         // The usage only grows within a plan, so a failed placement fails again. `release` clears this cache.
         if let Some(refused) = class.as_ref().and_then(|class| self.failures.get(class)) {

@@ -71,6 +71,7 @@ impl World {
             }
             (Goal::Run, InstanceState::Running) if !deployment.spec.image.ends_with("broken") => self.ready(instance.id),
             (Goal::Run, _) | (_, InstanceState::Removed) | (Goal::Stop, InstanceState::Exited) => {}
+            (_, InstanceState::Exited) if self.state.holds_files(instance) => {}
             (_, InstanceState::Exited) => self.removed(instance.id),
             (_, state) if state < InstanceState::Running => {
                 self.end(instance.id, ExitOutcome::NotStarted { cause: StartFailure::Cancelled, message: String::new() });

@@ -79,14 +79,12 @@ fn instances_that_run_together_never_share_a_name() {
 }
 
 #[test]
-fn only_a_stable_name_survives_a_crash_and_the_event_names_the_lost_files() {
+fn only_a_stable_name_survives_a_crash() {
     for is_stable in [false, true] {
         let mut world = World::with_nodes(2);
-        let id = world.create(Specification { stable_name: is_stable, ..with_folder(2, "v1") });
+        world.create(Specification { stable_name: is_stable, ..with_folder(2, "v1") });
         let names = world.host_names();
         world.crash();
         assert_eq!(world.host_names() == names, is_stable);
-        let notes = world.state.events(id).filter(|event| event.message.contains("outside of volumes"));
-        assert_eq!(notes.count(), usize::from(is_stable));
     }
 }

@@ -15,6 +15,7 @@ mod capacity;
 mod completion;
 mod concurrency;
 mod consequences;
+mod container_files;
 mod corrections;
 mod data;
 mod data_world;
