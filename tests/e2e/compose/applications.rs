@@ -33,7 +33,7 @@ fn real_applications_keep_their_rows_and_messages() {
     }
     let count = std::env::var("RING_LIFE_STEPS").map_or(STEPS.len(), |count| count.parse().unwrap());
     let mut notes = Vec::new();
-    for (step, _) in &STEPS[..count] {
+    for (step, _) in STEPS.iter().take(count).filter(|(step, _)| *step <= Step::DownAndUp) {
         life.take(*step, "web/version");
         expect_notes(&life, *step, &notes);
         let note = format!("note{}", notes.len());

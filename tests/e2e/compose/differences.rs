@@ -31,6 +31,7 @@ fn a_program_sees_only_the_documented_differences_to_compose() {
     });
     report::line(&listed(&ring));
     assert!(original.keys().eq(ring.keys()));
+    assert_eq!(original[&("order of starts".to_owned(), Step::Reset)], "store started, migration has run");
     let found: BTreeSet<_> = ring.keys().filter(|key| original[*key] != ring[*key]).cloned().collect();
     let wrong = listed(found.symmetric_difference(&documented()).map(|key| (key, original.get(key), ring.get(key))));
     assert!(wrong.is_empty(), "the table in the reference is wrong for these values of Compose and of ring:\n{wrong}");
@@ -51,6 +52,10 @@ fn observe(life: &Life<'_>) -> Views {
         }
         note("signals", signals.join(", "));
         note("order of starts", starts.join(", "));
+        if step == Step::Stop {
+            note("running containers", life.running_containers().to_string());
+            continue;
+        }
         for (subject, value) in life.inside("app", "sh /look.sh").unwrap().lines().filter_map(|line| line.split_once(": ")) {
             let renamed = (subject == "host name").then(|| std::mem::replace(&mut host_name, value.to_owned()) != value);
             note(subject, renamed.map_or(value, |is_new| if is_new { "new" } else { "same" }).to_owned());
@@ -61,6 +66,9 @@ fn observe(life: &Life<'_>) -> Views {
 
 /// Waits until all programs have started and have their names, and returns the lines of the journal after the first `read` ones.
 fn settle(life: &Life<'_>, step: Step, read: usize) -> Vec<String> {
+    if step == Step::Stop {
+        return life.read("app", "/journal/events").lines().skip(read).map(str::to_owned).collect();
+    }
     let replicas = if step >= Step::Scale { 2 } else { 1 };
     let names = format!("for name in store life-worker-1 life-worker-{replicas} life-peer-1 life-peer-{replicas}; do");
     let script =
@@ -68,7 +76,7 @@ fn settle(life: &Life<'_>, step: Step, read: usize) -> Vec<String> {
     wait::eventually(2 * IN_TIME, &format!("all programs after {step:?}"), || {
         life.inside("store", "ls /dev/shm/ready")?;
         let events: Vec<_> = life.inside("app", &script)?.lines().skip(1 + read).map(str::to_owned).collect();
-        ensure!(step == Step::Scale || events.iter().any(|line| line == "app started"), "{events:?}");
+        ensure!(matches!(step, Step::Scale | Step::Reset) || events.iter().any(|line| line == "app started"), "{events:?}");
         Ok(Some(events))
     })
     .unwrap()
@@ -81,7 +89,9 @@ fn documented() -> BTreeSet<(String, Step)> {
     for row in section.lines().filter(|line| line.starts_with('|')).skip(2) {
         let cells: Vec<_> = row.split('|').map(|cell| cell.trim().replace('`', "")).collect();
         for name in cells[2].split(", ") {
-            let steps: Vec<_> = STEPS.iter().filter(|(_, known)| *known == name || name == "each step").collect();
+            // No program sees anything after a stop.
+            let is_meant = |(step, known): &&(Step, &str)| *known == name || (name == "each step" && *step != Step::Stop);
+            let steps: Vec<_> = STEPS.iter().filter(is_meant).collect();
             assert!(!steps.is_empty(), "'{name}' is no step");
             all.extend(steps.into_iter().map(|(step, _)| (cells[1].clone(), *step)));
         }

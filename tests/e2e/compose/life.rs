@@ -22,11 +22,15 @@ pub(super) enum Step {
     Scale,
     EngineRestart,
     DownAndUp,
+    // The remaining steps name the services of the project `life`.
+    Stop,
+    StartAgain,
+    Reset,
 }
 
 /// All steps in their order, with their names in the reference.
-pub(super) const STEPS: [(Step, &str); 8] = [
-    (Step::Start, "start"),
+pub(super) const STEPS: [(Step, &str); 11] = [
+    (Step::Start, "up"),
     (Step::Crash, "crash"),
     (Step::Restart, "restart"),
     (Step::Code, "changed code"),
@@ -34,7 +38,12 @@ pub(super) const STEPS: [(Step, &str); 8] = [
     (Step::Scale, "scale"),
     (Step::EngineRestart, "engine restart"),
     (Step::DownAndUp, "down and up"),
+    (Step::Stop, "stop"),
+    (Step::StartAgain, "start"),
+    (Step::Reset, "reset database"),
 ];
+
+const SERVERS: &str = "--namespace life app worker peer store";
 
 /// A copy of a project that runs on one engine.
 pub(super) struct Life<'a> {
@@ -87,6 +96,16 @@ impl<'a> Life<'a> {
         self.engine.ok(["exec", &containers[0], "sh", "-c", script])
     }
 
+    /// Reads a file of the newest container of a service, which does not have to run.
+    pub(super) fn read(&self, service: &str, path: &str) -> String {
+        let docker = format!("docker --host {}", self.engine.url());
+        self.shell(&format!("{docker} cp $({docker} ps --latest --quiet --filter label=life={service}):{path} - | tar -xO"))
+    }
+
+    pub(super) fn running_containers(&self) -> usize {
+        self.engine.ok(["ps", "--quiet"]).unwrap().lines().count()
+    }
+
     fn pid(&self, service: &str) -> Result<i32> {
         let containers = self.containers(service)?;
         ensure!(!containers.is_empty(), "{service} does not run");
@@ -95,7 +114,7 @@ impl<'a> Life<'a> {
         Ok(pid)
     }
 
-    /// Returns when each service has a process. That process can still be starting.
+    /// Except after a stop, returns when each service has a process. That process can still be starting.
     pub(super) fn take(&self, step: Step, version_file: &str) {
         let up = || self.either("up --detach --build", "apply --wait");
         let after = |change: &str| {
@@ -117,6 +136,16 @@ impl<'a> Life<'a> {
             Step::EngineRestart => self.engine.restart().unwrap(),
             Step::DownAndUp => {
                 self.either("down", "delete .");
+                up();
+            }
+            Step::Stop => return self.either("stop", &format!("stop {SERVERS}")),
+            Step::StartAgain => self.either("start", &format!("start --wait {SERVERS}")),
+            Step::Reset => {
+                let volume = format!("docker --host {} volume rm life_rows", self.engine.url());
+                self.either(
+                    &format!("rm --stop --force store && {volume}"),
+                    "rm life/store && ring volume delete life/rows --delete-data",
+                );
                 up();
             }
         }

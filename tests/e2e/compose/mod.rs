@@ -4,6 +4,7 @@ mod applications;
 mod checkout;
 mod comparison;
 mod differences;
+mod files;
 mod identity;
 mod life;
 mod projects;

@@ -5,8 +5,12 @@ services:
     command: [run, store]
     restart: always
     labels: {life: store}
-    volumes: ["journal:/journal"]
+    volumes: ["journal:/journal", "rows:/rows"]
     healthcheck: {test: [CMD, test, -e, /dev/shm/ready], interval: 1s, retries: 600}
+  migrate:
+    build: {context: ., target: base}
+    command: [sh, -c, "busybox nc store 5432 -e busybox grep -q done"]
+    depends_on: {store: {condition: service_healthy}}
   app:
     build: .
     command: [run, app]
@@ -16,7 +20,7 @@ services:
     stop_signal: SIGUSR1
     labels: {life: app}
     environment: {GREETING: "${GREETING:-hello}"}
-    depends_on: {store: {condition: service_healthy}}
+    depends_on: {store: {condition: service_healthy}, migrate: {condition: service_completed_successfully}}
     volumes: ["journal:/journal", "./data:/data", "./conf:/conf:ro", /scratch]
     tmpfs: ["/fast:mode=1777"]
   worker: &replicated
@@ -29,3 +33,4 @@ services:
     deploy: {replicas: "${REPLICAS:-1}", endpoint_mode: dnsrr}
 volumes:
   journal:
+  rows:
