@@ -106,7 +106,7 @@ fn a_lost_instance_keeps_its_files_for_the_return_of_its_node() {
     let second = world.slots()[&0].clone();
     world.set_node(second.node, NodeStatus::Lost);
     world.run_for(30);
-    world.set_node(second.node, NodeStatus::Ready);
+    world.register(second.node, 4000, 8000);
     assert_eq!(world.successor().1, [second.id]);
 }
 
