@@ -16,6 +16,7 @@ mod completion;
 mod concurrency;
 mod config_changes;
 mod consequences;
+mod container_files;
 mod corrections;
 mod data;
 mod data_world;
