@@ -15,7 +15,7 @@ use ring_testkit::work::IN_TIME;
 use ring_testkit::{report, wait};
 use serde_json::json;
 
-use super::number;
+use super::search::number;
 use crate::cluster::recovery::shop::{Shop, hinted, wipe};
 
 /// The number of sequences in CI, and of those that run at the same time.

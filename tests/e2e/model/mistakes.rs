@@ -20,7 +20,7 @@ use ring_testkit::work::IN_TIME;
 use ring_testkit::{Lab, report, wait};
 use serde_json::{Value, json};
 
-use super::number;
+use super::search::number;
 
 const HOSTS: [&str; 2] = ["a1", "a2"];
 const INGRESS: &str = "edge";

@@ -1,10 +1,12 @@
-//! The steps of a user, their random generation, and the search for a shorter sequence with the same fault.
+//! The steps of a user, their random generation, and their simpler forms.
 //!
 //! Each step is valid after any other one, so the search can remove steps freely.
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
+
+use super::search::Case;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mode {
@@ -224,8 +226,11 @@ impl Sequence {
             },
         }
     }
+}
 
-    /// The sequences with one step less, and then those with one detail less.
+impl Case for Sequence {
+    const USERS: usize = 9;
+
     fn simpler(&self) -> Vec<Self> {
         let with_steps = |steps| Self { steps, ..self.clone() };
         let replaced = |at: usize, by: &[Step]| with_steps([&self.steps[..at], by, &self.steps[at + 1..]].concat());
@@ -240,14 +245,6 @@ impl Sequence {
             all.extend(applies.map(|one| replaced(at, &[Step::Apply(one)])));
         }
         all
-    }
-
-    /// `first_failing` gets candidates, and returns the first one that still has the fault.
-    pub(super) fn shortened(mut self, mut first_failing: impl FnMut(Vec<Self>) -> Option<Self>) -> Self {
-        while let Some(simpler) = first_failing(self.simpler()) {
-            self = simpler;
-        }
-        self
     }
 }
 

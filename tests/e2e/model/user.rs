@@ -14,6 +14,7 @@ use ring_testkit::{RingCli, wait};
 use super::oracle::{Checked, Expected, Fault, Rule, require};
 use super::project::{Project, Sources};
 use super::records::{self, Record, alive};
+use super::search::Failure;
 use super::steps::{Apply, Code, Mode, Sequence, Step};
 use super::visitor::{NOTICE_TIME, Visitor, alerts};
 use super::world::{INGRESS, World};
@@ -41,14 +42,7 @@ pub(super) struct User<'a> {
     pub(super) transcript: String,
 }
 
-/// A fault, with the steps up to it.
-pub(super) struct Failure {
-    pub(super) sequence: Sequence,
-    pub(super) fault: Fault,
-    pub(super) transcript: String,
-}
-
-pub(super) fn run(world: &World, sequence: &Sequence) -> Option<Failure> {
+pub(super) fn run(world: &World, sequence: &Sequence) -> Option<Failure<Sequence>> {
     let mut user = User::new(world, sequence);
     let first = Step::Apply(Apply::default());
     let (visitor, namespace, host) = (Arc::clone(&user.visitor), user.project.namespace.clone(), user.project.host());
