@@ -18,6 +18,8 @@ pub(super) enum Rule {
     SmokeTestSawOtherVersion,
     /// The last working instance stopped for a version that never served.
     Outage,
+    /// A route has led to an instance whose check had not passed.
+    RequestBeforeCheck,
     /// The expected version does not answer, or has another secret or config.
     WrongAnswer,
     /// The same after a crash of all instances.
@@ -43,7 +45,7 @@ pub(super) fn require(holds: bool, rule: Rule, detail: impl FnOnce() -> String) 
     if holds { Ok(()) } else { Err(Fault { rule, detail: detail() }) }
 }
 
-/// The values of a secret or a config that an instance may have.
+/// The values of a secret that an instance may have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Values {
     running: BTreeSet<String>,
@@ -70,19 +72,19 @@ impl Values {
 pub(super) struct Version {
     number: u32,
     secret: Values,
-    config: Values,
+    config: String,
     /// A rotation has deleted its own secret, so it gets the current one.
     is_rotated: bool,
 }
 
 impl Version {
     fn of(sources: &Sources) -> Self {
-        let (secret, config) = (Values::of(&sources.secret), Values::of(&sources.config));
+        let (secret, config) = (Values::of(&sources.secret), sources.config.clone());
         Self { number: sources.version, secret, config, is_rotated: false }
     }
 
     fn allows(&self, answer: &Record) -> bool {
-        self.number == answer.version && self.secret.allows(&answer.secret) && self.config.allows(&answer.config)
+        self.number == answer.version && self.secret.allows(&answer.secret) && self.config == answer.config
     }
 }
 
@@ -126,11 +128,6 @@ impl Expected {
         self.forget_target();
     }
 
-    /// Outside a release, each version gets the newest config at its next start.
-    pub(super) fn config_changed(&mut self, config: &str) {
-        self.versions().for_each(|version| version.config.replace(config));
-    }
-
     pub(super) fn rotated(&mut self, secret: &str) {
         for version in self.versions() {
             version.secret.replace(secret);
@@ -144,7 +141,6 @@ impl Expected {
     pub(super) fn restarted(&mut self) {
         for version in &mut self.current {
             version.secret.running.clear();
-            version.config.running.clear();
         }
     }
 

@@ -53,9 +53,6 @@ impl User<'_> {
         for overtaken in &ends {
             self.check_overtaken(overtaken)?;
         }
-        if self.project.sequence.mode == Mode::Plain {
-            self.expected.config_changed(&end.sources.config);
-        }
         self.check_run_count()?;
         if end.is_success { self.check_success(apply, &before) } else { self.check_failure(apply, &before) }?;
         self.check_extra(apply, end.is_success, &before)
@@ -226,7 +223,8 @@ impl User<'_> {
         require(!(must_migrate && self.can_succeed()), Rule::FalseFailure, || format!("{sources:?} works"))?;
         self.expected.forget_target();
         let has_new_code = apply.edits.iter().any(|edit| matches!(edit, Edit::Code(_)));
-        if has_new_code && !sources.serves() && sources.code.order == Order::StartFirst && apply.during.is_none() {
+        // A worker with a route rolls without checks and without the field `update` too.
+        if has_new_code && !sources.serves() && sources.code.order != Order::StopFirst && apply.during.is_none() {
             check_no_outage(&records, before, sources.version)?;
         }
         // Only a rollback removes a version that has failed its smoke test.

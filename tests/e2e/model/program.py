@@ -13,6 +13,7 @@ from typing import NoReturn
 
 ROLE, BEHAVIOUR, FOLDER = sys.argv[1], sys.argv[2], Path(sys.argv[3])
 VERSION = int(os.environ.get("VERSION", "0"))
+STARTED = time.monotonic()
 CONFIG = FOLDER.parent / "config"
 IDENTITY = {
     "role": ROLE,
@@ -48,7 +49,10 @@ def answer(connection: socket.socket, body: str) -> None:
             request = reader.readline()
             while reader.readline().strip():
                 pass
-            status = 500 if (FOLDER / "errors").exists() and b"/visit" in request else 200
+            is_visit, is_cold = b"/visit" in request, BEHAVIOUR == "WarmsUp" and time.monotonic() < STARTED + 5
+            if is_visit and is_cold:
+                record("visited_early")
+            status = 500 if is_cold or (is_visit and (FOLDER / "errors").exists()) else 200
             connection.sendall(f"HTTP/1.0 {status} OK\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
     except OSError:
         pass

@@ -74,7 +74,7 @@ impl Project<'_> {
         web["routes"] = json!([{ "host": self.host(), "port": 8080, "tls": false }]);
         web["restart"] = json!({ "backoff": "200ms", "max_backoff": "500ms" });
         web["volumes"].as_array_mut().unwrap().push(json!({
-            "type": "config", "source": "settings", "key": "text", "destination": self.world.shared.join("config"), "on_change": "rollout",
+            "type": "config", "source": "settings", "key": "text", "destination": self.world.shared.join("config"),
         }));
         let port = if program == Program::WrongPort { 8081 } else { 8080 };
         web["health_checks"] = match check {
@@ -83,6 +83,10 @@ impl Project<'_> {
                 "type": "http", "url": format!("http://localhost:{port}/"), "interval": "1s", "timeout": "5s", "on_failure": "alert",
                 "readiness": true, "min_healthy_time": "0s",
             }]),
+            // Only a request notices that this program is not ready.
+            Check::Liveness if program == Program::WarmsUp => {
+                json!([{ "type": "http", "url": "http://localhost:8080/", "interval": "1s", "timeout": "5s", "on_failure": "alert" }])
+            }
             // The check of the job guide.
             Check::Liveness => {
                 json!([{ "type": "tcp", "port": port, "interval": "10s", "threshold": 3, "on_failure": "restart" }])

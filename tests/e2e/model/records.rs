@@ -54,12 +54,14 @@ pub(super) fn has_succeeded(records: &[Record], job: &str, version: u32) -> bool
     records.iter().rfind(|one| one.role == job).is_some_and(|last| last.is(job, "succeeded", version))
 }
 
-/// No job is interrupted or runs beside another run of itself, and nothing starts before its dependency has succeeded.
+/// No job is interrupted or runs beside another run of itself, nothing starts before its dependency has succeeded, and no
+/// request precedes the checks.
 pub(super) fn check_order(records: &[Record]) -> Checked {
     for (at, one) in records.iter().enumerate() {
         let (earlier, role) = (&records[..at], one.role.as_str());
         let is_job = matches!(role, "snapshot" | "migrate");
         require(!is_job || one.event != "stopped", Rule::JobInterrupted, || format!("{one:?}"))?;
+        require(one.event != "visited_early", Rule::RequestBeforeCheck, || format!("{one:?}"))?;
         if one.event != "started" {
             continue;
         }

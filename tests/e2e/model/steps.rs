@@ -21,6 +21,8 @@ pub(super) enum Program {
     #[default]
     Good,
     Slow,
+    /// Answers with status 500 in its first seconds.
+    WarmsUp,
     NeverListens,
     WrongPort,
     CrashesEarly,
@@ -34,7 +36,7 @@ pub(super) enum Program {
 
 impl Program {
     pub(super) fn serves(self) -> bool {
-        matches!(self, Self::Good | Self::Slow | Self::CrashesAfterSuccess | Self::Faulty)
+        matches!(self, Self::Good | Self::Slow | Self::WarmsUp | Self::CrashesAfterSuccess | Self::Faulty)
     }
 }
 
@@ -203,6 +205,7 @@ impl Sequence {
         let programs = [
             (12, Program::Good),
             (2, Program::Slow),
+            (3, Program::WarmsUp),
             (2, Program::NeverListens),
             (2, Program::WrongPort),
             (2, Program::CrashesEarly),
@@ -217,8 +220,12 @@ impl Sequence {
         Code {
             program,
             migration: pick(rng, &migrations),
-            // A passed check is evidence, even if the program crashes afterwards.
-            check: if program == Program::CrashesLate { Check::None } else { check },
+            check: match program {
+                // A passed check is evidence, even if the program crashes afterwards.
+                Program::CrashesLate => Check::None,
+                Program::WarmsUp => Check::Liveness,
+                _ => check,
+            },
             // Only the deadline in `update` ends these updates.
             order: match (program, order) {
                 (Program::NeverListens | Program::WrongPort, Order::Unset) => Order::StartFirst,

@@ -145,6 +145,8 @@ impl<'a> User<'a> {
         fs::write(&flag, "").unwrap();
         let noticed = wait::until(NOTICE_TIME, "a critical problem", || self.visitor.sees_problem.load(Relaxed));
         fs::remove_file(flag).unwrap();
+        // The watch can have marked the release as failed, so that a rollback skips it.
+        self.expected.forget_target();
         noticed.map_err(|error| Fault { rule: Rule::UnnoticedOutage, detail: error.to_string() })
     }
 
