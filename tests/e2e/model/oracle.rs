@@ -31,6 +31,24 @@ pub(super) enum Rule {
     UnnoticedOutage,
     /// An alert, although all commands, programs and requests have succeeded.
     FalseAlert,
+    /// Finished work has run again without a change and without a request.
+    RepeatedWork,
+    /// After exit code 0, the data lacks the result of a job or a one-time service.
+    SkippedWork,
+    /// A worker has started with a build whose migration has never succeeded.
+    UnmigratedBuild,
+    /// A command has started a service before its dependency was ready.
+    StartBeforeDependency,
+    /// `restart: true` has had no effect.
+    DependentNotRestarted,
+    /// A single worker without a route and checks has run beside itself.
+    RanTwice,
+    /// A release keeps its success although a step or all requests have failed.
+    UnnoticedFailure,
+    /// A crash has deleted the files outside volumes.
+    LostFiles,
+    /// A service does not run, although no command has stopped it.
+    ServiceDown,
 }
 
 #[derive(Clone, Debug)]

@@ -16,14 +16,19 @@ pub(super) struct Record {
     pub(super) version: u32,
     pub(super) secret: String,
     pub(super) config: String,
+    /// The content of the image.
+    pub(super) build: String,
+    /// The rows of a database, or the file that another program keeps outside volumes.
+    pub(super) data: String,
 }
 
 impl Record {
     pub(super) fn parse(text: &str) -> Option<Self> {
         let value: Value = serde_json::from_str(text).ok()?;
-        let [role, event, process, secret, config] =
-            ["role", "event", "process", "secret", "config"].map(|key| value[key].as_str().unwrap_or_default().to_owned());
-        Some(Self { role, event, process, version: value["version"].as_u64()? as u32, secret, config })
+        let [role, event, process, secret, config, build, data] =
+            ["role", "event", "process", "secret", "config", "build", "data"]
+                .map(|key| value[key].as_str().unwrap_or_default().to_owned());
+        Some(Self { role, event, process, version: value["version"].as_u64()? as u32, secret, config, build, data })
     }
 
     pub(super) fn is(&self, role: &str, event: &str, version: u32) -> bool {

@@ -46,7 +46,7 @@ impl Visitor {
 }
 
 /// A process for each request would starve the cluster.
-fn get(world: &World, host: &str) -> Option<String> {
+pub(super) fn get(world: &World, host: &str) -> Option<String> {
     let (mut stream, mut answer) = (TcpStream::connect((world.net.lab.host(INGRESS).ip(), 80)).ok()?, String::new());
     stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
     write!(stream, "GET /visit HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n").ok()?;
