@@ -16,14 +16,19 @@ pub(super) struct Record {
     pub(super) version: u32,
     pub(super) secret: String,
     pub(super) config: String,
+    /// The content of the image.
+    pub(super) build: String,
+    /// The rows of a database, or the file that another program keeps outside volumes.
+    pub(super) data: String,
 }
 
 impl Record {
     pub(super) fn parse(text: &str) -> Option<Self> {
         let value: Value = serde_json::from_str(text).ok()?;
-        let [role, event, process, secret, config] =
-            ["role", "event", "process", "secret", "config"].map(|key| value[key].as_str().unwrap_or_default().to_owned());
-        Some(Self { role, event, process, version: value["version"].as_u64()? as u32, secret, config })
+        let [role, event, process, secret, config, build, data] =
+            ["role", "event", "process", "secret", "config", "build", "data"]
+                .map(|key| value[key].as_str().unwrap_or_default().to_owned());
+        Some(Self { role, event, process, version: value["version"].as_u64()? as u32, secret, config, build, data })
     }
 
     pub(super) fn is(&self, role: &str, event: &str, version: u32) -> bool {
@@ -54,12 +59,14 @@ pub(super) fn has_succeeded(records: &[Record], job: &str, version: u32) -> bool
     records.iter().rfind(|one| one.role == job).is_some_and(|last| last.is(job, "succeeded", version))
 }
 
-/// No job is interrupted or runs beside another run of itself, and nothing starts before its dependency has succeeded.
+/// No job is interrupted or runs beside another run of itself, nothing starts before its dependency has succeeded, and no
+/// request precedes the checks.
 pub(super) fn check_order(records: &[Record]) -> Checked {
     for (at, one) in records.iter().enumerate() {
         let (earlier, role) = (&records[..at], one.role.as_str());
         let is_job = matches!(role, "snapshot" | "migrate");
         require(!is_job || one.event != "stopped", Rule::JobInterrupted, || format!("{one:?}"))?;
+        require(one.event != "visited_early", Rule::RequestBeforeCheck, || format!("{one:?}"))?;
         if one.event != "started" {
             continue;
         }

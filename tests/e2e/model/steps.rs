@@ -1,10 +1,12 @@
-//! The steps of a user, their random generation, and the search for a shorter sequence with the same fault.
+//! The steps of a user, their random generation, and their simpler forms.
 //!
 //! Each step is valid after any other one, so the search can remove steps freely.
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
+
+use super::search::Case;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mode {
@@ -19,6 +21,8 @@ pub(super) enum Program {
     #[default]
     Good,
     Slow,
+    /// Answers with status 500 in its first seconds.
+    WarmsUp,
     NeverListens,
     WrongPort,
     CrashesEarly,
@@ -32,7 +36,7 @@ pub(super) enum Program {
 
 impl Program {
     pub(super) fn serves(self) -> bool {
-        matches!(self, Self::Good | Self::Slow | Self::CrashesAfterSuccess | Self::Faulty)
+        matches!(self, Self::Good | Self::Slow | Self::WarmsUp | Self::CrashesAfterSuccess | Self::Faulty)
     }
 }
 
@@ -201,6 +205,7 @@ impl Sequence {
         let programs = [
             (12, Program::Good),
             (2, Program::Slow),
+            (3, Program::WarmsUp),
             (2, Program::NeverListens),
             (2, Program::WrongPort),
             (2, Program::CrashesEarly),
@@ -215,8 +220,12 @@ impl Sequence {
         Code {
             program,
             migration: pick(rng, &migrations),
-            // A passed check is evidence, even if the program crashes afterwards.
-            check: if program == Program::CrashesLate { Check::None } else { check },
+            check: match program {
+                // A passed check is evidence, even if the program crashes afterwards.
+                Program::CrashesLate => Check::None,
+                Program::WarmsUp => Check::Liveness,
+                _ => check,
+            },
             // Only the deadline in `update` ends these updates.
             order: match (program, order) {
                 (Program::NeverListens | Program::WrongPort, Order::Unset) => Order::StartFirst,
@@ -224,8 +233,11 @@ impl Sequence {
             },
         }
     }
+}
 
-    /// The sequences with one step less, and then those with one detail less.
+impl Case for Sequence {
+    const USERS: usize = 9;
+
     fn simpler(&self) -> Vec<Self> {
         let with_steps = |steps| Self { steps, ..self.clone() };
         let replaced = |at: usize, by: &[Step]| with_steps([&self.steps[..at], by, &self.steps[at + 1..]].concat());
@@ -240,14 +252,6 @@ impl Sequence {
             all.extend(applies.map(|one| replaced(at, &[Step::Apply(one)])));
         }
         all
-    }
-
-    /// `first_failing` gets candidates, and returns the first one that still has the fault.
-    pub(super) fn shortened(mut self, mut first_failing: impl FnMut(Vec<Self>) -> Option<Self>) -> Self {
-        while let Some(simpler) = first_failing(self.simpler()) {
-            self = simpler;
-        }
-        self
     }
 }
 
