@@ -241,7 +241,10 @@ fn a_host_from_labels_keeps_its_owner_through_updates() {
     let rolling = labelled("a", "first", "/");
     for (n, spec) in (3..).zip([rolling.clone(), rolling, replaced.clone(), in_manifest, replaced]) {
         world.apply(n, changed(spec, n));
-        assert_eq!(owners(&world), ["first"], "version {n}");
+        let mut found = owners(&world);
+        // The old version serves its path until the update ends.
+        found.dedup();
+        assert_eq!(found, ["first"], "version {n}");
     }
     let loaded = State::from_rows(world.state.revision(), world.state.rows()).unwrap();
     assert_eq!(view(&loaded, 1), view(&world.state, 1));

@@ -102,7 +102,7 @@ fn namespaces_join_one_at_a_time_and_keep_virtual_ips_across_updates() {
     start(&mut world, 2, 1, service("b", "api", &[]));
     assert_eq!(view(&world.state, 1), NetworkView::default());
     world.run(Command::SetNamespaceNetwork { name: name("a"), enabled: true });
-    world.apply(3, service("a", "api", &["*"]));
+    world.apply(3, Specification { command: vec!["next".to_owned()], ..service("a", "api", &[]) });
     let [old, other, new] = [1, 2, 3].map(|n| world.state.deployment(deployment_id(n)).unwrap().virtual_ip);
     assert!(old.is_some() && other.is_none() && new == old);
 }

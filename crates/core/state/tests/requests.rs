@@ -16,8 +16,8 @@ fn applying_creates_scales_replaces_or_leaves_alone() {
     let mut world = World::new();
     assert_eq!(world.apply(1, worker("w", 1)), (deployment_id(1), DeploymentChange::Created));
     assert_eq!(world.apply(2, worker("w", 1)), (deployment_id(1), DeploymentChange::Unchanged));
-    assert_eq!(world.apply(3, worker("w", 5)), (deployment_id(1), DeploymentChange::Scaled));
-    let mut changed = worker("w", 5);
+    assert_eq!(world.apply(3, worker("w", 0)), (deployment_id(1), DeploymentChange::Scaled));
+    let mut changed = worker("w", 1);
     changed.command = vec!["other".into()];
     assert_eq!(world.apply(4, changed), (deployment_id(4), DeploymentChange::Replaced(deployment_id(1))));
     assert!(world.state.deployment(deployment_id(1)).unwrap().deleting);

@@ -214,9 +214,9 @@ fn the_same_password_is_unchanged_however_it_was_sealed() {
     };
     assert_eq!(send(1, Some(password(1, 10)), 1), (deployment_id(1), DeploymentChange::Created));
     assert_eq!(send(2, Some(password(1, 20)), 1), (deployment_id(1), DeploymentChange::Unchanged));
-    assert_eq!(send(3, Some(password(1, 30)), 4), (deployment_id(1), DeploymentChange::Scaled));
-    assert_eq!(send(4, Some(password(2, 40)), 4), (deployment_id(4), DeploymentChange::Replaced(deployment_id(1))));
-    assert_eq!(send(5, None, 4), (deployment_id(5), DeploymentChange::Replaced(deployment_id(4))));
+    assert_eq!(send(3, Some(password(1, 30)), 0), (deployment_id(1), DeploymentChange::Scaled));
+    assert_eq!(send(4, Some(password(2, 40)), 1), (deployment_id(4), DeploymentChange::Replaced(deployment_id(1))));
+    assert_eq!(send(5, None, 1), (deployment_id(5), DeploymentChange::Replaced(deployment_id(4))));
     let kept = |n| world.state.deployment(deployment_id(n)).unwrap().registry_password.clone();
     assert_eq!((kept(4), kept(5)), (Some(password(2, 40)), None));
     assert_eq!(format!("{:?}", kept(4)), "Some(RegistryPassword(..))");

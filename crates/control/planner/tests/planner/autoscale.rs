@@ -157,7 +157,7 @@ fn the_scale_is_kept_when_the_manifest_changes() {
     let plain = world.create(needs(worker("w", 3), 1000, 1));
     assert_eq!(world.deployment(plain).desired_replicas(), 3);
     // During the update, the next version would continue from the old one.
-    world.run_for(30);
+    world.run_for(60);
     let again = world.create(scaled(2, 1, 6));
     assert_eq!(world.deployment(again).desired_replicas(), 2, "the deployment had no scale");
 }

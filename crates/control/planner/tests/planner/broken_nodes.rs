@@ -99,7 +99,7 @@ fn an_update_stops_no_healthy_instance_while_another_cannot_be_stopped() {
         } else {
             world.set_node(node, NodeStatus::Unreachable);
         }
-        world.create(unchecked("v2"));
+        world.change(unchecked("v2"), true);
         assert_eq!(world.run_for(20), 3);
         assert!(world.message().contains("cannot stop its instance on n"), "{}", world.message());
         world.apply(Command::UpdateNode(NodeUpdate { lost: true, ..NodeUpdate::new(node) }));
@@ -116,7 +116,7 @@ fn a_dead_process_delays_neither_an_update_nor_a_drain() {
         stop_engine(&mut world, dead.node);
         world.send_report(InstanceReport { process_ended: true, ..InstanceReport::new(dead.id, InstanceState::Running) });
         world.create(spec("v2"));
-        world.run_for(30);
+        world.run_for(45);
         assert_eq!((world.slots().len(), world.state.deployments().count()), (3, 1));
         assert_eq!(world.state.instances_on(dead.node).count(), 0);
     }

@@ -191,7 +191,7 @@ fn a_process_has_to_stay_alive_for_a_moment_to_count_as_running() {
     world.end(first, ExitOutcome::Code(1));
     world.settle();
     let shown = world.deployment(id);
-    assert_eq!((shown.status, Reason::word(shown.reason)), (DeploymentStatus::Creating, "exit_code"));
+    assert_eq!((shown.status, Reason::word(shown.reason)), (DeploymentStatus::Restarting, "exit_code"));
     assert!(shown.message.starts_with("exited with code 1; restart 1 after 1s"), "{}", shown.message);
     come_back(&mut world, id, 1);
     assert_eq!(world.deployment(id).status, DeploymentStatus::Running);

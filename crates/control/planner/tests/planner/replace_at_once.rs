@@ -33,7 +33,7 @@ fn serving(world: &World, id: DeploymentId) -> u32 {
 fn the_old_version_serves_until_the_new_one_is_prepared_and_ends_before_it_starts() {
     let mut world = World::with_nodes(2);
     let old = running(&mut world, version(3, "v1"));
-    let new = world.change(version(3, "v2"), false);
+    let new = world.change(version(3, "v2"), true);
     assert_eq!(new.outcome, Done::Updated(old));
     let new = new.id;
     world.settle();
@@ -77,7 +77,7 @@ fn deleting_the_new_version_deletes_the_one_it_replaces_too() {
 fn a_failed_preparation_does_not_affect_the_old_version() {
     let mut world = World::with_nodes(1);
     let old = running(&mut world, version(2, "v1"));
-    let new = world.create(version(2, "typo"));
+    let new = world.change(version(2, "typo"), true).id;
     let begun = world.now;
     let mut tries = 0;
     while world.deployment(new).status != DeploymentStatus::Failed {
@@ -172,7 +172,7 @@ fn a_version_is_prepared_on_a_host_that_its_predecessor_fills() {
 fn a_prepared_instance_that_is_lost_brings_the_old_version_back() {
     let mut world = World::with_nodes(2);
     let old = running(&mut world, version(2, "v1"));
-    let new = world.create(version(2, "v2"));
+    let new = world.change(version(2, "v2"), true).id;
     world.settle();
     world.prepare_all(new);
     assert_eq!(wanted(&world, old), 0);

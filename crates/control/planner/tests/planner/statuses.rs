@@ -71,6 +71,7 @@ fn scenarios() -> BTreeMap<DeploymentStatus, Vec<(&'static str, Scenario)>> {
         (S::Pending, vec![("", no_node)]),
         (S::Creating, vec![("", creating)]),
         (S::Running, vec![("", (|world| running(world, worker("w", 1))) as Scenario), ("", |world| running(world, job("j")))]),
+        (S::Restarting, vec![("exit_code", |world| ends_with(world, worker("w", 1), ExitOutcome::Code(1)))]),
         (S::Completed, vec![("", |world| ends_with(world, job("j"), ExitOutcome::Code(0)))]),
         (
             S::Failed,

@@ -128,7 +128,7 @@ fn a_worker_reports_its_pending_restart() {
     world.end(instance, ExitOutcome::Code(3));
     world.settle();
     let shown = world.deployment(id);
-    assert_eq!((shown.status, &shown.conditions[..]), (DeploymentStatus::Creating, &[Condition::BackingOff][..]));
+    assert_eq!((shown.status, &shown.conditions[..]), (DeploymentStatus::Restarting, &[Condition::BackingOff][..]));
     assert_eq!(shown.message, "exited with code 3; restart 1 of 5 after 1s");
 }
 
@@ -217,7 +217,7 @@ fn a_replacement_starts_when_the_old_one_has_stopped() {
     let old = world.create(worker("w", 2));
     world.settle();
     world.run_all(old);
-    let new = world.create(Specification { image: "other".to_owned(), ..worker("w", 2) });
+    let new = world.change(Specification { image: "other".to_owned(), ..worker("w", 2) }, true).id;
     assert_ne!(old, new);
     world.settle();
     assert_eq!(world.prepare_all(new), 2);

@@ -92,22 +92,23 @@ async fn an_invalid_config_or_tag_adds_no_image() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_apply_of_a_job_warns_about_a_waiting_dependent_with_another_build() {
+async fn a_new_build_of_a_worker_without_its_job_is_refused() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
-    let apply = async |layer: u8, with_worker: bool| {
+    let apply = async |layer: u8, with_job: bool| {
         let image = TestImage::new(&[layer]);
         image.push(&admin.client(), "1").await.unwrap();
         let mut all = manifest(&format!("web:1@{}", digest(&image.config)));
         let worker = all["deployments"]["web"].clone();
         all["deployments"]["web"]["depends_on"] = json!([{ "deployment": "migrate" }]);
         all["deployments"]["migrate"] = json!({ "namespace": "shop", "kind": "job", "image": worker["image"] });
-        all["deployments"].as_object_mut().unwrap().retain(|name, _| with_worker || name == "migrate");
-        admin.post("/deployments", &all).await.expect(200).to_string()
+        all["deployments"].as_object_mut().unwrap().retain(|name, _| with_job || name == "web");
+        admin.post("/deployments", &all).await
     };
-    assert!(!apply(1, true).await.contains("another build"));
-    let reply = apply(2, false).await;
-    assert!(reply.contains("'web' starts next, but its dependency 'migrate' last ran with another build"), "{reply}");
+    apply(1, true).await.expect(200);
+    let reply = apply(2, false).await.expect(409).to_string();
+    assert!(reply.contains("apply both together"), "{reply}");
+    apply(2, true).await.expect(200);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -24,7 +24,7 @@ async fn a_plan_lists_changes_without_applying_them() {
     assert_eq!(new["configs"][0]["outcome"], "created");
     assert!(web["changes"].as_array().unwrap().contains(&json!({ "path": "image", "from": null, "to": "a:1" })), "{web}");
     assert!(web["warnings"][0].as_str().unwrap().contains("secret 'url' does not exist"), "{web}");
-    assert!(web["waits_for"].as_str().unwrap().contains("secret 'url' does not exist"), "{web}");
+    assert_eq!(web["waits_for"], Value::Null, "the warning has said it");
     // The cluster has no nodes, and the plan reports this for each instance.
     let reasons: Vec<_> = web["placement"].as_array().unwrap().iter().map(|one| one["reason"].as_str().unwrap()).collect();
     assert!(reasons.len() == 2 && reasons.iter().all(|reason| reason.contains("the cluster has no nodes")), "{web}");

@@ -357,13 +357,14 @@ async fn scopes_and_namespaces_bound_volumes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_config_that_changes_is_seen_by_the_next_instance() {
+async fn an_ignored_change_of_a_config_is_seen_by_the_next_instance() {
     let (control, admin, host) = start().await;
     let put = async |value: &str| {
         let mut wanted = manifest(
             "w",
             json!({ "kind": "worker", "volumes": [{ "type": "config", "source": "c", "key": "k", "destination": "/c" }] }),
         );
+        wanted["deployments"]["w"]["volumes"][0]["on_change"] = "ignore".into();
         wanted["configs"] = json!({ "c": { "namespace": "ns", "name": "c", "data": { "k": value } } });
         admin.post("/deployments", &wanted).await.expect(200)["deployments"][0]["outcome"].clone()
     };

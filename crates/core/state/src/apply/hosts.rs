@@ -93,6 +93,10 @@ impl Tx<'_> {
         let epoch = instances.iter().filter_map(|instance| instance.claim).max().unwrap_or(Epoch(0));
         self.edit_node(id, |node| node.epoch = epoch)?;
         for instance in instances.iter().filter(|instance| instance.goal == Goal::Run) {
+            // A stop would discard the result, and the worker would run again.
+            if self.state.deployment(instance.deployment).is_some_and(|worker| instance.finishes_slot(&worker.spec)) {
+                continue;
+            }
             let generation = Generation(instance.generation.0 + 1);
             self.put_instance(Instance { goal: Goal::Stop, generation, ..Instance::clone(instance) });
         }

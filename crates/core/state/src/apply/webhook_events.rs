@@ -168,6 +168,6 @@ fn object(deployment: &Deployment) -> HookObject {
 
 /// The status is a failure.
 const fn is_error(status: DeploymentStatus) -> bool {
-    use DeploymentStatus::{Completed, Creating, Deleted, Pending, Running};
-    !matches!(status, Pending | Creating | Running | Completed | Deleted)
+    use DeploymentStatus::{Completed, Creating, Deleted, Pending, Restarting, Running};
+    !matches!(status, Pending | Creating | Restarting | Running | Completed | Deleted)
 }

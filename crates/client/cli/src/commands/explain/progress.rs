@@ -166,7 +166,8 @@ impl ProgressLog {
             self.dependents.insert(deployment.id);
             return None;
         }
-        let starts = matches!(deployment.status, DeploymentStatus::Creating | DeploymentStatus::Running);
+        let starts =
+            matches!(deployment.status, DeploymentStatus::Creating | DeploymentStatus::Restarting | DeploymentStatus::Running);
         let is_new = starts && self.dependents.remove(&deployment.id);
         is_new.then(|| format!("{} starts, because its dependencies are fulfilled", deployment.full_name()))
     }

@@ -63,7 +63,7 @@ mod tests {
     }
 
     fn manifest(content: &str) -> Manifest {
-        let mount = serde_json::json!({ "type": "config", "source": "nginx", "key": "conf", "destination": "/conf" });
+        let mount = serde_json::json!({ "type": "config", "source": "nginx", "key": "conf", "destination": "/conf", "on_change": "ignore" });
         let web = serde_json::json!({ "name": "web", "namespace": "shop", "image": "web:1", "volumes": [mount] });
         let config = serde_json::json!({ "name": "nginx", "namespace": "shop", "data": { "conf": content } });
         let text = serde_json::json!({ "configs": { "nginx": config }, "deployments": { "web": web } }).to_string();

@@ -47,7 +47,7 @@ fn apply_returns_when_a_deployment_starts_or_needs_intervention() {
 fn apply_returns_after_a_crash_but_not_after_a_stop_by_ring() {
     let mut worker = at(worker(), S::Creating, Phase::Progressing, Cause::Starting);
     assert_eq!(check_goal(Until::Started, &worker), GoalState::Pending);
-    worker.instances[1].exit_status = job().exit_status;
+    (worker.status, worker.instances[1].exit_status) = (S::Restarting, job().exit_status);
     for (cause, expected) in [
         (None, GoalState::Reached),
         (Some(StopCause::Unhealthy), GoalState::Reached),
