@@ -25,6 +25,8 @@ fn may_change(kind: &str, object: &Value, path: &str) -> bool {
         ("backup target", "snapshots" | "snapshot_pending") => object["snapshots"].is_null(),
         ("volume", "size_bytes" | "updated_at") => true,
         ("deployment", "updated_at") => true,
+        // Finished work has no rollback.
+        ("deployment", "has_previous") => object["kind"] == "job" || object["status"] == "completed",
         // A fixture has no processes, so its workers start again.
         ("deployment", "status" | "reason" | "conditions" | "verdict" | "exit_status") => !has_ended,
         ("deployment", "instances" | "replicas" | "ready_replicas" | "restart_count") => !has_ended,

@@ -164,7 +164,11 @@ fn a_change_of_the_data_under_a_version_is_named() {
     assert!(!apply(&with_migration).contains("--rerun"));
     shop.ok("volume restore test/db");
     shop.wait_rows("");
-    assert!(apply(&with_migration).contains("this job ran before volume 'db' got other data"));
+    let line = format!("apply --wait -f {}", shop.path("ring.json").display());
+    let refused = shop.run(&line);
+    assert!(refused.code == Some(5) && refused.stderr.contains("--accept job-skipped:test/migrate"), "{refused:?}");
+    shop.ok(&format!("{line} --rerun"));
+    assert!(!apply(&with_migration).contains("--rerun"));
 
     shop.ok("volume restore test/db --to copy");
     let mut on_copy = database;

@@ -147,9 +147,7 @@ impl<'a> Tx<'a> {
             Command::Bootstrap(bootstrap) => self.bootstrap(bootstrap),
             Command::Apply { .. } | Command::PutSecret { .. } | Command::PutConfig { .. } => self.store_objects(command),
             Command::Release(command) => self.apply_release_command(command),
-            Command::RestartDeployment(replacement) => self.restart_with_dependents(replacement),
-            Command::RestartAfterJobs(replacement) => self.restart_after_jobs(replacement),
-            Command::RollbackDeployment(replacement) => self.rollback_member(replacement),
+            Command::RestartDeployment(_) | Command::RestartAfterJobs(_) | Command::RollbackDeployment(_) => self.renew(command),
             Command::ScaleDeployment { id, replicas } => self.scale_deployment(*id, *replicas),
             Command::PromoteDeployment { id } => self.promote_deployment(*id),
             Command::StopDeployment { id } => self.stop_deployment(*id),
@@ -228,6 +226,16 @@ impl<'a> Tx<'a> {
             Command::PutConfig { id, namespace, name, data, binary, labels, create } => {
                 self.put_config(*id, (namespace, name), (data, binary), labels, *create)
             }
+            other => self.run(other),
+        }
+    }
+
+    /// The part of [`Self::run`] for the commands that derive a new version from a stored one.
+    fn renew(&mut self, command: &Command) -> CommandResult {
+        match command {
+            Command::RestartDeployment(replacement) => self.restart_with_dependents(replacement),
+            Command::RestartAfterJobs(replacement) => self.restart_after_jobs(replacement),
+            Command::RollbackDeployment(replacement) => self.rollback_member(replacement),
             other => self.run(other),
         }
     }

@@ -7,7 +7,10 @@ use ring_state::{
     AgentRun, Command, HostCommand, HostFingerprint, JoinRole, JoinToken, NodeChange, RefusalCode, Registration, ReplaceNode,
     Reply,
 };
-use ring_types::{Epoch, ExitOutcome, Goal, InstanceState, NodeId, NodeStatus, RequestId, Span, StartFailure, UnknownExit};
+use ring_types::{
+    Epoch, ExitOutcome, Goal, InstanceState, NodeId, NodeStatus, RequestId, RestartOn, Span, Specification, StartFailure,
+    UnknownExit,
+};
 use uuid::Uuid;
 
 const HOST: HostFingerprint = HostFingerprint { machine: 1, boot: 1, directory: 1 };
@@ -180,4 +183,17 @@ fn a_removed_node_returns_with_its_name_and_stops_its_former_instances() {
     assert_eq!(replace(&mut world, Some(node)), Reply::Node(node, name("n1")));
     assert_eq!(world.state.instance(instance_id(20)).unwrap().goal, Goal::Stop);
     assert!(world.state.removed_nodes().is_empty());
+}
+
+#[test]
+fn the_return_of_a_removed_node_repeats_no_finished_worker() {
+    let mut world = World::new();
+    let node = world.node(1);
+    let (id, _) = world.apply(10, Specification { restart_on: RestartOn::Never, ..worker("seed", 1) });
+    world.create(20, id, node);
+    assert!(world.claim(node, 1, 20));
+    world.report(node, 20, InstanceState::Exited, Some(ExitOutcome::Code(0)));
+    world.run(Command::RemoveNode { node });
+    assert_eq!(replace(&mut world, Some(node)), Reply::Node(node, name("n1")));
+    assert!(world.state.has_completed(world.state.deployment(id).unwrap()));
 }

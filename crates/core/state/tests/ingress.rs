@@ -248,7 +248,8 @@ fn a_host_from_labels_keeps_its_owner_through_updates() {
     }
     let loaded = State::from_rows(world.state.revision(), world.state.rows()).unwrap();
     assert_eq!(view(&loaded, 1), view(&world.state, 1));
-    world.run(Command::DeleteDeployments { ids: vec![deployment_id(7)] });
+    let ids = world.state.deployments_named(&name("a"), &name("first")).map(|version| version.id).collect();
+    world.run(Command::DeleteDeployments { ids });
     world.apply(8, labelled("a", "first", "/"));
     assert_eq!(owners(&world), ["second"]);
 }

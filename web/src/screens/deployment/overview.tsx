@@ -4,7 +4,7 @@ import { bytes, number, shortId, words } from "../../format";
 import { type Health, statusHealth } from "../../state/health";
 import { linkTo } from "../../state/live";
 import { can } from "../../state/session";
-import { Card, Empty, Loaded, Notice } from "../../ui/layout";
+import { Card, Empty, Loaded } from "../../ui/layout";
 import { Table } from "../../ui/table";
 import { Message, Status, Time } from "../../ui/values";
 import { Schedule } from "../jobs";

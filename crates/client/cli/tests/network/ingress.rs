@@ -103,7 +103,7 @@ fn apply_prints_urls_and_hints() {
     let web = format!("{{name: web, namespace: shop, runtime: docker, image: web, routes: {routes}}}");
     let file = home.file("web.yaml", &format!("deployments:\n  web: {web}\n"));
     let ran = home.run(&stub.address, &["apply", "--detach", "-f", &file]);
-    assert_shows(&ran, &["https://shop.test/ -> shop/web:8080", "http://plain.test/api", "readiness", "ring ingress enable"]);
+    assert_shows(&ran, &["https://shop.test/ -> shop/web:8080", "http://plain.test/api", "health check", "ring ingress enable"]);
 }
 
 #[test]

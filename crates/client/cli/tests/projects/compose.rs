@@ -29,7 +29,8 @@ fn files_profiles_and_env_files_select_the_variant() {
         assert!(sent["web"]["image"] == image && sent["debug"].is_null(), "{arguments}: {sent}");
     }
     assert_eq!(station.apply("--profile tools").0["debug"]["namespace"], "shop");
-    station.fails("apply --prune", "would delete service 'debug'");
+    station.apply("--prune");
+    assert!(station.changes().last().unwrap().contains("spare=debug"), "a prune must keep other profiles");
     station.fails("apply compose.yaml native.yaml", "native.yaml is a manifest");
     station.fails("apply --profile tools native.yaml", "needs a Compose file");
     station.write("empty.env", "");
@@ -172,11 +173,12 @@ fn a_failed_job_runs_again_until_it_completes() {
 }
 
 #[test]
-fn a_service_that_has_exited_starts_again() {
+fn a_service_that_has_exited_starts_again_only_by_its_name() {
     let station = Workstation::with(&[("shop/compose.yaml", "services: {db: {image: i}}")]);
     station.apply("shop");
     station.cluster().status = Some("completed");
-    let (repeated, messages) = station.repeated_by("shop");
+    assert_eq!(station.repeated_by("shop").0, "");
+    let (repeated, messages) = station.repeated_by("shop db");
     assert!(repeated == "db" && messages.contains("shop/db starts again"), "{messages}");
     station.cluster().status = None;
     assert_eq!(station.repeated_by("shop").0, "");

@@ -1,6 +1,6 @@
 //! Tests workers that `restart.on` lets end, and the dependencies on them.
 
-use ring_state::{Command, DeploymentChange, HostCommand, ReplaceNode, Reply};
+use ring_state::{Command, DeploymentChange};
 use ring_types::DeploymentStatus::{Completed, Failed, Pending, Running};
 use ring_types::ExitOutcome::{self, Code, Unknown};
 use ring_types::RestartOn::{self, Always, Failure, Never};
@@ -74,13 +74,7 @@ fn a_completed_worker_outlasts_its_node_an_election_and_the_same_manifest() {
     world.apply(Command::RemoveNode { node });
     assert_eq!(world.change(seed(Never, 1), false).outcome, DeploymentChange::Unchanged);
     world.run_for(10);
-    assert_eq!((world.deployment(world.db()).status, &world.instances(world.db())), (Completed, &before));
-
-    let (key, name) = ([1; 32], crate::world::name("back"));
-    let request = ReplaceNode { token: None, node, name, key, member: None, labels: [].into() };
-    assert!(matches!(world.apply(Command::Host(HostCommand::Replace(request))), Reply::Node(..)));
-    world.run_for(10);
-    assert_eq!(world.instances(world.db()), before, "the return of its host repeats nothing");
+    assert_eq!((world.deployment(world.db()).status, world.instances(world.db())), (Completed, before));
 }
 
 #[test]

@@ -72,7 +72,6 @@ fn finish_update(world: &mut World, old: DeploymentId) -> DeploymentId {
     world.settle();
     make_ready(world, new);
     remove_stopped(world, old);
-    world.run_for(2);
     new
 }
 

@@ -119,7 +119,7 @@ fn a_corrected_version_replaces_one_that_could_not_be_prepared() {
 fn a_crashing_version_is_rolled_back() {
     let mut world = World::with_nodes(1);
     let old = running(&mut world, version(2, "v1"));
-    let new = world.create(Specification { restart: ring_types::RestartPolicy::default(), ..version(2, "v2") });
+    let new = world.change(Specification { restart: ring_types::RestartPolicy::default(), ..version(2, "v2") }, true).id;
     world.settle();
     world.prepare_all(new);
     remove_stopped(&mut world, old);

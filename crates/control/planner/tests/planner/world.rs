@@ -375,7 +375,14 @@ fn max_skipped(plan: &Plan) -> usize {
     let takes = |action: &&Action| changes(action) && !gives_way(action);
     let makes_room = |action: &&Action| matches!(action, Action::SetGoal { cause: Some(StopCause::MakesRoom), .. });
     let later = plan.actions.iter().skip_while(|action| !takes(action) && !makes_room(action)).skip(1);
-    later.filter(|action| gives_way(action)).count()
+    // The end of an update deletes the old version, whose status can follow in the same plan.
+    let ended = plan.actions.iter().find_map(|action| match action {
+        Action::EndRollout { deployment, phase: ring_state::RolloutPhase::Completed, .. } => Some(deployment),
+        _ => None,
+    });
+    let is_late =
+        |action: &Action| matches!(action, Action::SetStatus { deployment, .. } if ended.is_some_and(|new| new < deployment));
+    later.filter(|action| gives_way(action)).count() + usize::from(plan.actions.iter().any(is_late))
 }
 
 /// Returns true if a delay is at most 20 % shorter than the policy requires.

@@ -123,8 +123,10 @@ impl Tx<'_> {
         requests: &[ApplyDeployment],
         outcomes: &[DeploymentOutcome],
     ) -> Result<(), RefusalReason> {
+        let applied = outcomes.iter().filter_map(|one| self.state.deployment(one.id));
+        let workers: Vec<_> = applied.filter(|one| one.spec.kind == Kind::Worker).cloned().collect();
         for (request, outcome) in requests.iter().zip(outcomes) {
-            self.record_data_of(outcome.id);
+            self.record_data_of(outcome.id, &workers);
             self.edit_membership(outcome.id, |membership| membership.is_scaled = false);
             let is_applied = |job: &Deployment| outcomes.iter().any(|one| one.id == job.id);
             let jobs = self.state.deployment(request.id).map_or_default(|new| self.state.jobs_without_build_of(new));

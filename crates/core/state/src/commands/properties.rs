@@ -76,7 +76,7 @@ impl Command {
 
     /// The properties of the command, or of the inner one if it is audited.
     pub(crate) fn properties(&self) -> Properties<'_> {
-        let in_place = |id| (Unchanged, Anytime, Deployments(from_ref(id)));
+        let of_deployment = |id| (Unchanged, Anytime, Deployments(from_ref(id)));
         let (access, rejection, objects) = match self {
             Self::Audited(audited) => return audited.command.properties(),
             Self::Bootstrap(_) | Self::RecordAudit { .. } => (Unchanged, Anytime, Objects::None),
@@ -84,16 +84,14 @@ impl Command {
                 (Unchanged, Anytime, Objects::Manifest(namespaces, configs, secrets, deployments))
             }
             Self::Release(command) => return command.properties(),
-            Self::RestartDeployment(r) | Self::RestartAfterJobs(r) | Self::RollbackDeployment(r) => {
-                (Unchanged, Anytime, Deployments(from_ref(&r.id)))
-            }
-            Self::ScaleDeployment { id, .. } => in_place(id),
-            Self::PromoteDeployment { id } => in_place(id),
-            Self::StartDeployment { id, .. } => in_place(id),
-            Self::StopDeployment { id } => in_place(id),
+            Self::RestartDeployment(request) | Self::RestartAfterJobs(request) => of_deployment(&request.id),
+            Self::RollbackDeployment(request) | Self::RerunFailed(request) => of_deployment(&request.id),
+            Self::ScaleDeployment { id, .. } => of_deployment(id),
+            Self::PromoteDeployment { id } => of_deployment(id),
+            Self::StartDeployment { id, .. } => of_deployment(id),
+            Self::StopDeployment { id } => of_deployment(id),
             Self::LoseRuntime(_) => (Unchanged, BeforeChange, Objects::None),
-            Self::RerunFailed(request) => (Unchanged, Anytime, Deployments(from_ref(&request.id))),
-            Self::RunSchedule(RunSchedule { id, .. }) | Self::SuspendSchedule { id, .. } => in_place(id),
+            Self::RunSchedule(RunSchedule { id, .. }) | Self::SuspendSchedule { id, .. } => of_deployment(id),
             Self::DeleteDeployments { ids } => (Unchanged, Anytime, Deployments(ids)),
             Self::DeleteAnonymousVolumes { namespace, name } => (Unchanged, Anytime, Named("deployment", namespace, name, &"")),
             Self::Prune { namespace, .. } => (Unchanged, Anytime, Namespace(namespace)),

@@ -14,7 +14,7 @@ const FORMER_DATA: VolumeId = VolumeId(Uuid::max());
 pub(super) fn record_data(state: &mut State) {
     for old in state.deployments().filter(|one| one.status == DeploymentStatus::Completed).cloned().collect::<Vec<_>>() {
         let mut new = Deployment::clone(&old);
-        new.membership.data = state.data_of(&old);
+        new.membership.data = state.data_of(&old, &[]);
         let ended_at = old.exit.as_ref().map(|exit| exit.finished_at);
         for volume in state.volumes_in(&old.spec.namespace).filter(|volume| volume.lineage.reset_at > ended_at) {
             let places = new.membership.data.values_mut().filter(|identity| Some(**identity) == volume.lineage.content);

@@ -203,7 +203,7 @@ fn a_completed_job_belongs_to_the_present_data_unless_that_was_reset_later() {
 
         let state = old.migrate().state;
         let job = state.deployment(DEPLOYMENT).unwrap();
-        assert_eq!((job.membership.data.len(), job.membership.data != state.data_of(job)), (1, is_skipped));
+        assert_eq!((job.membership.data.len(), job.membership.data != state.data_of(job, &[])), (1, is_skipped));
     }
 }
 

@@ -47,13 +47,13 @@ fn apply_returns_when_a_deployment_starts_or_needs_intervention() {
 fn apply_returns_after_a_crash_but_not_after_a_stop_by_ring() {
     let mut worker = at(worker(), S::Creating, Phase::Progressing, Cause::Starting);
     assert_eq!(check_goal(Until::Started, &worker), GoalState::Pending);
-    (worker.status, worker.instances[1].exit_status) = (S::Restarting, job().exit_status);
-    for (cause, expected) in [
-        (None, GoalState::Reached),
-        (Some(StopCause::Unhealthy), GoalState::Reached),
-        (Some(StopCause::ScaledDown), GoalState::Pending),
+    worker.instances[1].exit_status = job().exit_status;
+    for (status, cause, expected) in [
+        (S::Restarting, None, GoalState::Reached),
+        (S::Restarting, Some(StopCause::Unhealthy), GoalState::Reached),
+        (S::Creating, Some(StopCause::ScaledDown), GoalState::Pending),
     ] {
-        worker.instances[1].stop_cause = cause;
+        (worker.status, worker.instances[1].stop_cause) = (status, cause);
         assert_eq!(check_goal(Until::Started, &worker), expected, "{cause:?}");
         assert_eq!(check_goal(Until::Done, &worker), GoalState::Pending, "ring restarts it");
     }

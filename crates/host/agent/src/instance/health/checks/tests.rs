@@ -133,9 +133,10 @@ fn without_a_readiness_check_each_check_holds_requests_back_while_it_fails() {
     let implicit = CheckSpec { implicit_readiness: true, ..spec(false) };
     let mut checks = Checks::new(&[implicit.clone(), spec(false)], Span::ZERO, None);
     assert!(!checks.health(Span::seconds(100)).ready);
-    let probes = [false, true, false, false, false, true].into_iter().zip((0..).step_by(2000));
+    let probes = [false, true, false, true, true, false, false, false, true].into_iter().zip((0..).step_by(10_000));
     let ready: Vec<_> = probes.map(|(healthy, at)| probe(&mut checks, at, healthy).ready).collect();
-    assert_eq!(ready, [false, true, true, true, false, true]);
+    // After `min_healthy_time`, only the threshold ends the readiness.
+    assert_eq!(ready, [false, true, false, true, true, true, true, false, true]);
 
     let mut checks = Checks::new(&[spec(true), implicit], Span::ZERO, None);
     probe(&mut checks, 0, true);
