@@ -251,7 +251,7 @@ export interface components {
             object: string;
             safe_way: string;
         };
-        ConsequenceKind: "data-deleted" | "data-hidden" | "starts-empty" | "two-writers" | "access-opened" | "backup-removed" | "value-emptied" | "file-omitted" | "address-moved" | "downtime";
+        ConsequenceKind: "data-deleted" | "data-hidden" | "starts-empty" | "two-writers" | "access-opened" | "backup-removed" | "value-emptied" | "file-omitted" | "job-skipped" | "address-moved" | "downtime";
         Constraint: string;
         Control: {
             started: components["schemas"]["Started"];
@@ -486,7 +486,7 @@ export interface components {
                 [key: string]: components["schemas"]["Ulimit"];
             };
         };
-        DeploymentStatus: "pending" | "creating" | "running" | "completed" | "failed" | "deleted" | "crash_loop_back_off" | "image_pull_back_off" | "create_container_error" | "network_error" | "config_error" | "file_system_error" | "insufficient_resources" | "error";
+        DeploymentStatus: "pending" | "creating" | "running" | "completed" | "failed" | "deleted" | "crash_loop_back_off" | "image_pull_back_off" | "create_container_error" | "network_error" | "config_error" | "file_system_error" | "insufficient_resources" | "error" | "restarting";
         Device: {
             destination: string;
             permissions: string;
@@ -893,6 +893,7 @@ export interface components {
         ManifestDependency: {
             condition?: "completed" | "running" | "started" | "deployed";
             deployment: string | number;
+            restart?: boolean;
         };
         ManifestDeployment: {
             anonymous_volumes?: "keep" | "replace";
