@@ -168,7 +168,11 @@ fn a_change_of_the_data_under_a_version_is_named() {
     let refused = shop.run(&line);
     assert!(refused.code == Some(5) && refused.stderr.contains("--accept job-skipped:test/migrate"), "{refused:?}");
     shop.ok(&format!("{line} --rerun"));
-    assert!(!apply(&with_migration).contains("--rerun"));
+    assert!(apply(&with_migration).contains("test/migrate unchanged"));
+    shop.back_up("");
+    shop.ok("volume restore test/db");
+    shop.wait_rows("");
+    assert!(apply(&with_migration).contains("test/migrate unchanged"), "this backup has the result of the job");
 
     shop.ok("volume restore test/db --to copy");
     let mut on_copy = database;

@@ -48,7 +48,7 @@ oneof! {
             Move { source, max_downtime },
             Import {},
             Backup { policy, deployment, check_part, origin },
-            Restore { target, origin, backup, runtime, origin_namespace, replaces },
+            Restore { target, origin, backup, runtime, origin_namespace, replaces, content, taken_at },
             Adopt { copy, content, successor },
         }
         tuples {}

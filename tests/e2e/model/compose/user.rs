@@ -432,10 +432,15 @@ impl<'a> User<'a> {
     }
 
     fn restore(&mut self) -> Checked {
+        let has_seed = !self.is_due(Seed);
         let stored = self.must("backup create data")?;
         self.deploy(&[Migrate], false)?;
         self.must(&format!("volume restore data --backup {}", stored.split(' ').nth(1).unwrap()))?;
-        self.replace_data();
+        self.has_new_data = true;
+        self.history.void(Migrate, &self.records());
+        if !has_seed {
+            self.history.void(Seed, &self.records());
+        }
         self.wait_servers()?;
         self.check(false)
     }

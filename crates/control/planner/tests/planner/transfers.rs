@@ -23,6 +23,8 @@ fn restore(origin: &str) -> TransferWork {
         runtime: RuntimeKind::Docker,
         origin_namespace: None,
         replaces: false,
+        content: None,
+        taken_at: None,
     }
 }
 

@@ -41,6 +41,8 @@ pub(crate) fn works() -> Vec<TransferWork> {
             runtime: RuntimeKind::Podman,
             origin_namespace: None,
             replaces: false,
+            content: None,
+            taken_at: None,
         },
         TransferWork::Adopt { copy: VOLUME, content: Some(VOLUME), successor: Some(VOLUME) },
     ]

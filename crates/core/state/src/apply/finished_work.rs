@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ring_types::{DeploymentId, DeploymentStatus};
 
 use super::Tx;
-use crate::Deployment;
+use crate::{Deployment, Transfer, TransferWork, VolumeCopy};
 
 impl Tx<'_> {
     pub(super) fn record_completion(&mut self, id: DeploymentId) {
@@ -20,5 +20,22 @@ impl Tx<'_> {
         let Some(job) = self.state.deployment(id).filter(|one| one.status == DeploymentStatus::Completed) else { return };
         let data = self.state.data_of(job, manifest);
         self.edit_membership(id, |membership| membership.data = data);
+    }
+
+    /// A backup has the results of the work that had completed before it. Another run could overwrite the restored data.
+    pub(super) fn keep_restored_results(&mut self, transfer: &Transfer, copy: &VolumeCopy) {
+        let TransferWork::Restore { origin, origin_namespace: None, content: Some(content), taken_at, .. } = &transfer.work
+        else {
+            return;
+        };
+        let is_included = |job: &&Arc<Deployment>| {
+            let has_seen = *origin == copy.name && job.membership.data.values().any(|seen| seen == content);
+            has_seen && job.exit.as_ref().is_some_and(|exit| Some(exit.finished_at) < *taken_at)
+        };
+        for id in self.state.deployments_in(&transfer.namespace).filter(is_included).map(|job| job.id).collect::<Vec<_>>() {
+            self.edit_membership(id, |membership| {
+                membership.data.values_mut().filter(|seen| *seen == content).for_each(|seen| *seen = copy.new);
+            });
+        }
     }
 }

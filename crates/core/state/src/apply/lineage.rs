@@ -41,6 +41,7 @@ impl Tx<'_> {
             let (id, node) = (copy.new, Some(transfer.node));
             self.put_volume(Volume { id, node, stored_by_id, used: true, lineage, ..Volume::clone(&model) });
         }
+        self.keep_restored_results(transfer, copy);
         Ok(kept_as)
     }
 

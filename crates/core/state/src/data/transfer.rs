@@ -68,6 +68,9 @@ pub enum TransferWork {
         runtime: RuntimeKind,
         origin_namespace: Option<Name>,
         replaces: bool,
+        /// The identity of the data in the backup, and the start of that backup.
+        content: Option<VolumeId>,
+        taken_at: Option<Timestamp>,
     },
     /// Gives the name to a copy that the node already has. `content` and `successor` come from its mark. A volume for the copy
     /// keeps its own content.

@@ -87,6 +87,8 @@ async fn restore_volume(
         runtime,
         origin_namespace: (namespace != origin_namespace).then(|| origin_namespace.clone()),
         replaces: body.replace && !is_itself,
+        content: backup.content(),
+        taken_at: Some(backup.time),
     };
     // Other nodes need not have the same folder.
     let holder = |namespace: &Name, name: &Name| state.volume_named(namespace, name).and_then(|current| current.node);
