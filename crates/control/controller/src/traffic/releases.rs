@@ -39,14 +39,19 @@ impl ReleaseTraffic {
             self.former = std::mem::take(&mut self.present);
             self.span_began = Some(now);
         }
-        // A period that began earlier can have the errors of the update itself.
-        let is_after = |watch: &&mut Watch| watch.since.is_some_and(|since| now.duration_since(since) >= period.span.duration());
         for route in &period.routes {
-            // A client that gives up is no error, as for canaries.
-            let counts = Counts { requests: route.requests, errors: route.failed().saturating_sub(route.abandoned) };
+            // An abandoned request counts, because the timeout of a route can be longer than the watch.
+            let counts = Counts { requests: route.forwarded(), errors: route.failed() };
             *self.present.entry(route.route.clone()).or_default() += counts;
-            for compared in self.watches.values_mut().filter(is_after).filter_map(|watch| watch.routes.get_mut(&route.route)) {
-                compared.canary += counts;
+            for watch in self.watches.values_mut() {
+                let Some((since, compared)) = watch.since.zip(watch.routes.get_mut(&route.route)) else { continue };
+                // A period that began before the success can have the pause of the update, in which no instance has answered.
+                let is_after = now.duration_since(since) >= period.span.duration();
+                let excused = if is_after { 0 } else { route.errors + route.abandoned };
+                compared.canary +=
+                    Counts { requests: counts.requests.saturating_sub(excused), errors: counts.errors.saturating_sub(excused) };
+                // A request can end in a later period than it began.
+                compared.canary.requests = compared.canary.requests.max(compared.canary.errors);
             }
         }
     }
@@ -80,5 +85,30 @@ impl ReleaseTraffic {
         let mut previous = self.former.get(route).copied().unwrap_or_default();
         previous += self.present.get(route).copied().unwrap_or_default();
         Comparison { previous, ..Comparison::default() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ring_types::ingress::RouteMetrics;
+    use ring_types::{Name, Span};
+
+    use super::*;
+
+    #[test]
+    fn hanging_requests_count_and_the_pause_of_the_update_does_not() {
+        let (name, start) = (Name::new("shop").unwrap(), Instant::now());
+        let key = HistoryKey { namespace: name.clone(), name, number: 2 };
+        let watch = Watch { since: Some(start), routes: [("a.test/".to_owned(), Comparison::default())].into() };
+        let mut traffic = ReleaseTraffic { watches: [(key.clone(), watch)].into(), ..ReleaseTraffic::default() };
+        let mut add = |second, route: RouteMetrics| {
+            let routes = vec![RouteMetrics { route: "a.test/".to_owned(), ..route }];
+            traffic.add(&RoutePeriod { span: Span::seconds(3), routes }, start + Duration::from_secs(second));
+            traffic.watches[&key].routes["a.test/"].canary
+        };
+        let first = RouteMetrics { requests: 5, responses: vec![0, 0, 0, 0, 5], errors: 4, ..RouteMetrics::default() };
+        assert_eq!(add(1, first), Counts { requests: 1, errors: 1 });
+        let hanging = RouteMetrics { requests: 1, abandoned: 2, ..RouteMetrics::default() };
+        assert_eq!(add(4, hanging), Counts { requests: 3, errors: 3 });
     }
 }
