@@ -7,7 +7,7 @@ use clap::Args;
 use ring_api::client::Client;
 use ring_api::model::{ApplyOutcome, Deployment, Instance};
 use ring_api::query::DeploymentQuery;
-use ring_types::{InstanceState, Kind, Span};
+use ring_types::{DeploymentStatus, InstanceState, Kind, Span};
 use tokio::time::Instant;
 
 use super::lookup::find_in;
@@ -119,7 +119,9 @@ impl StopRequest {
         let name = self.deployment.full_name();
         let is_other_current = |one: &Deployment| one.id != self.deployment.id && one.stands();
         let current = versions.iter().find(|one| one.id == self.deployment.id && one.stands());
-        if versions.iter().any(is_other_current) || current.is_some_and(|one| one.kind == Kind::Worker && !one.is_stopped()) {
+        let is_work = |one: &Deployment| one.kind == Kind::Job || one.status == DeploymentStatus::Completed;
+        let may_run = |one: &Deployment| !is_work(one) && !one.is_stopped();
+        if versions.iter().any(is_other_current) || current.is_some_and(may_run) {
             let message = format!("deployment '{name}' is not stopped: another command has started or replaced it");
             let hint = Some(format!("show the cause with: ring deployment events {name}"));
             return Err(CliError::Failed { message, details: Vec::new(), hint });
@@ -138,7 +140,7 @@ impl StopRequest {
         }
         Ok(Some(match current {
             None => format!("deployment {name} deleted"),
-            Some(job) if job.kind == Kind::Job && !self.has_effect => {
+            Some(job) if is_work(job) && !self.has_effect => {
                 format!("deployment {name} has ended already: {}", summary(job))
             }
             Some(job) if job.kind == Kind::Job => format!("deployment {name} {}", summary(job)),
@@ -168,7 +170,7 @@ fn describe(instances: &[&Instance]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use ring_types::{DeploymentId, DeploymentStatus};
+    use ring_types::DeploymentId;
 
     use super::*;
     use crate::commands::fixtures::{job, worker};
@@ -199,7 +201,9 @@ mod tests {
         let lost = result(&[stopped(InstanceState::Lost)]).unwrap_err();
         assert_eq!(lost, "deployment 'production/api' may still run: ring has lost 2 instances on host-1, host-2");
         let started = Deployment { reason: None, ..stopped(InstanceState::Exited) };
+        let completed = Deployment { status: DeploymentStatus::Completed, ..started.clone() };
         assert!(result(&[started]).unwrap_err().contains("another command has started"));
+        assert!(result(&[completed]).unwrap().is_some());
     }
 
     #[test]
