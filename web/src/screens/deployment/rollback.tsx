@@ -51,8 +51,7 @@ async function preview({ id, replaces, failedUpdate }: Application): Promise<Pre
   const run = () => request("POST", `/deployments/${id}/rollback`);
   if (replaces && current.rollout === "progressing")
     return { run, view: comparison(["The running update", "The version before it"], current, await read(replaces.id)) };
-  if (!current.has_previous && !current.previous) return nothing("The deployment has no earlier version.");
-  if (!current.previous) throw new Error("This control node does not name the previous version. Use `ring deployment rollback`.");
+  if (!current.previous) return nothing("The deployment has no earlier version, or a rollback would repeat its finished work.");
   return {
     run,
     view: comparison(["The current version", "The previous version"], current, current.previous, { replicas: null }),
