@@ -22,7 +22,7 @@ static PROJECTS: [(Project, &[Step]); 5] = [
     (
         QUEUE,
         &[
-            each_apply_starts_the_services_that_have_exited,
+            only_its_name_repeats_a_completed_service,
             a_blocked_update_leaves_the_old_version_accessible,
             a_deletion_stops_dependents_first,
         ],
@@ -143,11 +143,14 @@ fn an_unchanged_apply_restarts_nothing(checkout: &Checkout<'_>) {
     });
 }
 
-fn each_apply_starts_the_services_that_have_exited(checkout: &Checkout<'_>) {
+fn only_its_name_repeats_a_completed_service(checkout: &Checkout<'_>) {
     checkout.shell("ring deployment wait queue/seed --for completed").ok().unwrap();
     checkout.expect(Request::Exec("worker", "redis-cli -h broker del seeds"), "1");
     checkout.ring("diff --exit-code").ok().unwrap();
     checkout.up();
+    checkout.shell("ring deployment wait queue/seed --for completed").ok().unwrap();
+    checkout.expect(Request::Exec("worker", "redis-cli -h broker llen seeds"), "0");
+    checkout.ring("apply --wait seed").ok().unwrap();
     checkout.expect(Request::Exec("worker", "redis-cli -h broker llen seeds"), "1");
 }
 

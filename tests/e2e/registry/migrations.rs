@@ -1,4 +1,4 @@
-//! Tests that a worker has the build of its migration when their tag moves, or that ring warns.
+//! Tests that a worker has the build of its migration when their tag moves.
 
 use ring_testkit::command::Outcome;
 use ring_testkit::lab::IMAGE;
@@ -7,8 +7,6 @@ use ring_testkit::work::{IN_TIME, Runtime, job, manifest, worker};
 use serde_json::json;
 
 use super::{PASSWORD, PRIVATE_IMAGE, Registry};
-
-const WARNING: &str = "test/web: its dependency 'migrate' last ran with another build";
 
 /// Lets the migration end, which waits for a file in its container.
 fn finish_migration(registry: &Registry) {
@@ -22,16 +20,14 @@ fn finish_migration(registry: &Registry) {
 }
 
 #[track_caller]
-fn assert_runs(registry: &Registry, waited: &Outcome, digest: &str, warnings: usize) {
+fn assert_runs(registry: &Registry, waited: &Outcome, digest: &str) {
     assert!(waited.success(), "{}", waited.stderr);
-    assert_eq!(waited.stderr.matches(WARNING).count(), warnings, "{}", waited.stderr);
     let web = registry.cluster.cli().json(["deployment", "inspect", "test/web", "-o", "json"]).unwrap();
     assert_eq!(registry.running_digests("a1", web["id"].as_str().unwrap()), [digest]);
-    assert_eq!(web["warnings"].as_array().map_or(0, Vec::len), warnings);
 }
 
 #[test]
-fn a_worker_runs_the_build_of_its_migration_or_gets_a_warning() {
+fn a_worker_runs_the_build_of_its_migration() {
     let Some(registry) = Registry::start("registry-migration") else { return };
     let (ring, first) = (registry.cluster.cli(), registry.push(IMAGE));
     let migrate = job("migrate", Runtime::Docker, "until [ -e /done ]; do sleep 0.1; done");
@@ -48,18 +44,13 @@ fn a_worker_runs_the_build_of_its_migration_or_gets_a_warning() {
     wait::until(IN_TIME, "the migration", || !registry.lab.docker("a1").ok(["ps", "--quiet"]).unwrap().is_empty()).unwrap();
     let second = registry.push_new_image("2");
     finish_migration(&registry);
-    assert_runs(&registry, &ring.line("deployment wait test/web").unwrap(), &first, 0);
+    assert_runs(&registry, &ring.line("deployment wait test/web").unwrap(), &first);
 
-    let restart = || ring.line("deployment restart test/web --wait").unwrap();
-    assert_runs(&registry, &restart(), &second, 1);
-    assert!(ring.line("deployment inspect test/web").unwrap().stderr.contains("ring deployment rerun test/migrate"));
+    let restarted = ring.line("deployment restart test/web --wait").unwrap();
+    assert_runs(&registry, &restarted, &first);
+    assert!(restarted.stderr.contains("ring deployment restart test/web --rerun"), "{restarted:?}");
 
-    let file = registry.lab.dir().join("shop.json");
-    std::fs::write(&file, both.to_string()).unwrap();
-    let applied = ring.json(["apply", file.to_str().unwrap(), "--wait", "-o", "json"]).unwrap();
-    assert!(applied["deployments"][1]["warnings"].to_string().contains("'migrate' last ran"), "{applied}");
-
-    ring.ok(["deployment", "rerun", "test/migrate"]).unwrap();
+    ring.ok(["deployment", "restart", "test/web", "--rerun"]).unwrap();
     finish_migration(&registry);
-    assert_runs(&registry, &restart(), &second, 0);
+    assert_runs(&registry, &ring.line("deployment wait test/web").unwrap(), &second);
 }

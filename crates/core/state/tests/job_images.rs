@@ -130,19 +130,23 @@ fn a_restart_gets_a_new_build_only_after_the_job() {
 }
 
 #[test]
-fn a_restart_after_the_jobs_gives_both_the_new_build() {
-    let mut world = applied(vec![migration(), web()]);
+fn a_restart_after_the_jobs_gives_all_their_workers_the_new_build() {
+    let mut world = applied(vec![migration(), web(), with_tag(common::worker("queue", 1), &["migrate"])]);
     run_job(&mut world, JOB, "sha256:a", 0);
     let (deployment, status) = (deployment_id(JOB), DeploymentStatus::Completed);
     let (reason, message, conditions, exit, verdict) = Default::default();
     world.plan(vec![Action::SetStatus { deployment, status, reason, message, conditions, exit, verdict }]);
     start(&mut world, WEB, node_id(1), "sha256:a", false);
-    replace(&mut world, WEB, 3, Command::RestartAfterJobs);
+    start(&mut world, 3, node_id(1), "sha256:a", false);
+    replace(&mut world, WEB, 4, Command::RestartAfterJobs);
+    world.run(Command::DeleteDeployments { ids: vec![deployment_id(3)] });
 
-    let job = world.state.deployment_named(&common::name("ns"), &common::name("migrate")).unwrap().id;
-    assert_ne!(job, deployment_id(JOB));
-    run_job(&mut world, job.0.as_u128(), "sha256:b", 0);
-    assert_eq!(start(&mut world, 3, node_id(2), "sha256:c", false), "sha256:b");
+    let current = |name| world.state.deployment_named(&common::name("ns"), &common::name(name)).unwrap().id.0.as_u128();
+    let [job, web, queue] = ["migrate", "web", "queue"].map(current);
+    run_job(&mut world, job, "sha256:b", 0);
+    for worker in [web, queue] {
+        assert_eq!(start(&mut world, worker, node_id(2), "sha256:c", false), "sha256:b");
+    }
 }
 
 #[test]

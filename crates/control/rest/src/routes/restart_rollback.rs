@@ -4,7 +4,7 @@ use axum::extract::State as Shared;
 use ring_api::model::{Applied, ApplyOutcome, ApplyReply, WarningKind};
 use ring_api::query;
 use ring_state::{Command, DeploymentOutcome, ReplaceDeployment, Reply, State};
-use ring_types::{DeploymentId, Kind, RuntimeKind};
+use ring_types::{DeploymentId, Kind, PullPolicy, RuntimeKind};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -28,7 +28,7 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 /// possible.
 #[utoipa::path(post, path = "/deployments/{id}/restart", tag = "deployments",
     params(("id" = String, Path),
-        ("rerun" = Option<bool>, Query, description = "First run the jobs again whose build it keeps, with the present image of their tag"),
+        ("rerun" = Option<bool>, Query, description = "First run the jobs again whose build it keeps. Their other workers with this tag restart too"),
         ("idempotency-key" = Option<String>, Header)),
     responses((status = 200, body = ApplyReply), (status = 404, body = ring_api::problem::Problem),
         (status = 409, body = ring_api::problem::Problem)))]
@@ -56,10 +56,12 @@ fn kept_build(state: &State, id: DeploymentId) -> Option<String> {
     let job = state.job_to_follow(new).filter(|job| job.is_finished_work())?;
     let command = format!("ring deployment restart {}/{} --rerun", new.spec.namespace, new.spec.name);
     let next_step = if new.spec.kind == Kind::Worker { command } else { "ring apply --rerun".to_owned() };
-    Some(format!(
-        "it keeps the build with which '{}' has run; for the present image of the tag, use `{next_step}`",
-        job.spec.name
-    ))
+    let name = &job.spec.name;
+    // Otherwise its node would not ask the registry.
+    let is_cached = job.spec.config.image_pull_policy != PullPolicy::Always && job.spec.stored_image().is_none();
+    let next_step =
+        if is_cached { format!("give '{name}' the pull policy always, and apply") } else { format!("use `{next_step}`") };
+    Some(format!("it keeps the build with which '{name}' has run; for the present image of the tag, {next_step}"))
 }
 
 /// Returns to the previous specification and image digest of a deployment, or cancels a running rolling update. After a failed

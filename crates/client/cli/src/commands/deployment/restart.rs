@@ -14,7 +14,7 @@ use crate::resolve::Named;
 pub(crate) struct Restart {
     #[command(flatten)]
     replacement: ReplacementArgs,
-    /// First run the jobs with the same tag in depends_on again; without this, the worker keeps their build
+    /// First rerun the jobs with the same tag in depends_on, and restart their other workers too; otherwise it keeps their build
     #[arg(long)]
     rerun: bool,
 }

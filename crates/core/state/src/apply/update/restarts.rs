@@ -26,8 +26,18 @@ impl Tx<'_> {
         let jobs = self.state.jobs_with_tag_of(&worker).into_iter().map(|job| job.version).filter(|job| job.is_finished_work());
         let jobs: Vec<_> = jobs.map(|job| (job.id, job.spec.name.to_string())).collect();
         let mut reply = self.restart_with_dependents(request)?;
+        let mut workers = vec![request.successor];
+        for other in self.other_followers(&worker, &jobs) {
+            let outcome = self.restart_unasked(&other, ApplyOptions::new(false, request.rollout_deadline).deadline);
+            workers.extend(outcome.iter().map(|one| one.id));
+            if let Reply::Deployments(all) = &mut reply {
+                all.extend(outcome);
+            }
+        }
         let is_repeated = |name: &String| jobs.iter().any(|(_, job)| job == name);
-        self.edit_membership(request.successor, |membership| membership.skipped_dependencies.retain(|name| !is_repeated(name)));
+        for id in workers {
+            self.edit_membership(id, |membership| membership.skipped_dependencies.retain(|name| !is_repeated(name)));
+        }
         for (index, (id, _)) in (1..).zip(&jobs) {
             let rerun = ReplaceDeployment { id: *id, successor: derived_id(request.successor, index), ..*request };
             if let (Reply::Deployments(all), Reply::Deployments(one)) =
@@ -37,6 +47,19 @@ impl Tx<'_> {
             }
         }
         Ok(reply)
+    }
+
+    /// The running workers that would keep the former build of one of `jobs`. A restarted one no longer counts as running.
+    fn other_followers(&self, worker: &Deployment, jobs: &[(DeploymentId, String)]) -> Vec<Arc<Deployment>> {
+        let state = &*self.state;
+        let follows = |other: &&Arc<Deployment>| {
+            let is_current =
+                state.deployment_named(&other.spec.namespace, &other.spec.name).is_some_and(|one| one.id == other.id);
+            is_current
+                && has_connected(other)
+                && state.job_to_follow(other).is_some_and(|job| jobs.iter().any(|(id, _)| *id == job.id))
+        };
+        state.deployments_in(&worker.spec.namespace).filter(follows).cloned().collect()
     }
 
     /// Whether the worker of a request restarts, because an earlier one of `requests` has replaced its dependency.
