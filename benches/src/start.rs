@@ -29,6 +29,7 @@ const DEFAULT_NETWORK: &str = "bridge";
 /// A network in which containers find each other by name.
 const NAMED_NETWORK: &str = "figures";
 const RESIDENT: &str = "resident";
+const SEPARATED_RESIDENT: &str = "separated";
 
 #[derive(Debug, Clone, Copy)]
 enum StartMethod {
@@ -92,9 +93,11 @@ pub fn measure(runtime: &Runtime, count: usize) -> Result<Option<Table>> {
     let lab = Lab::builder("figures").hosts(["c1", "c2", "c3"]).docker_hosts(["a1"]).start()?;
     let mut site = TestBed::new(runtime, &lab)?;
     let mut times: Vec<Vec<Duration>> = vec![Vec::new(); StartMethod::ALL.len()];
-    // ring deletes a network with its last container. This worker keeps it, as the named network of Docker stays too.
+    // ring deletes a network with its last container. These workers keep theirs, as the named network of Docker stays too.
     site.ring_apply(RESIDENT)?;
     site.start_time(RESIDENT)?;
+    runtime.block_on(site.ring_api(&separated(SEPARATED_RESIDENT)))?;
+    site.start_time(SEPARATED_RESIDENT)?;
     // The first round fills caches. It does not count.
     for round in 0..=count {
         for (way, times) in StartMethod::ALL.into_iter().zip(&mut times) {
@@ -107,6 +110,12 @@ pub fn measure(runtime: &Runtime, count: usize) -> Result<Option<Table>> {
     }
     let times: Vec<Times> = times.into_iter().map(Times::new).collect();
     Ok(Some(table(&times)))
+}
+
+fn separated(name: &str) -> Value {
+    let mut manifest = manifest(name);
+    manifest["deployments"][name]["network"] = json!({ "join_internal": ["back"] });
+    manifest
 }
 
 /// Starts three control nodes and the agent `a1`. The agent has the cluster network, which is the default outside of the lab.
@@ -145,11 +154,7 @@ impl<'a> TestBed<'a> {
             StartMethod::DockerApiNamed => (self.docker_api(&name, NAMED_NETWORK).await?, None),
             StartMethod::RingApply => (self.ring_apply(&name)?, Some(self.id_of(&name).await?)),
             StartMethod::RingApi => self.ring_api(&manifest(&name)).await?,
-            StartMethod::RingApiSeparated => {
-                let mut manifest = manifest(&name);
-                manifest["deployments"][&name]["network"] = json!({ "join_internal": ["back"] });
-                self.ring_api(&manifest).await?
-            }
+            StartMethod::RingApiSeparated => self.ring_api(&separated(&name)).await?,
         };
         let started = self.start_time(&name)?;
         match id {
