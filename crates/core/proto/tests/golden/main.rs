@@ -381,6 +381,8 @@ fn names_of_variant_examples() -> Vec<String> {
 /// The examples that no list of variants or rows has.
 const OTHER_EXAMPLES: &[&str] = &[
     "accepting_apply",
+    "deployment_finished",
+    "release_finished",
     "limited_account",
     "limited_user",
     "limited_user_update",
