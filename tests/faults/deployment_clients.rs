@@ -58,7 +58,8 @@ fn apply(load: &Workload<'_>, client: usize, rng: &mut StdRng, own: &mut OwnDepl
     wanted["replicas"] = replicas.into();
     wanted["environment"] = json!({ "VERSION": version.to_string() });
     let (body, call) = (manifest([wanted]), load.elapsed_nanos());
-    let request = ChangeRequest { method: "POST", path: "/deployments".to_owned(), body: Some(&body) };
+    // During a rolling update, the deletion of the new version would leave the old one.
+    let request = ChangeRequest { method: "POST", path: format!("/deployments?force={another}"), body: Some(&body) };
     load.add_name(&own.name);
     match load.send_change(rng, &request, None).0 {
         RequestResult::Done(done, revision) => {
