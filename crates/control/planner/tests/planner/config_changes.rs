@@ -4,27 +4,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ring_state::{ApplyConfig, ApplyDeployment, Command};
-use ring_types::{ConfigId, DeploymentId, Kind, MountSpec, Permission, Span, Specification, VolumeDriver, VolumeKind};
+use ring_types::{ConfigId, DeploymentId, Kind, MountSpec, Permission, Span, Specification, VolumeKind};
 
+use crate::data_world::mount;
 use crate::rollouts::{create_ready, make_ready, remove_stopped};
 use crate::world::{World, gated, name};
 
 fn mounts(rollout_on_change: bool) -> Specification {
     let volume = MountSpec {
-        kind: VolumeKind::Config,
-        source: "settings".to_owned(),
-        destination: "/etc/app".to_owned(),
         key: Some("key".to_owned()),
-        driver: VolumeDriver::Local,
         permission: Permission::ReadOnly,
         rollout_on_change,
-        shared: false,
-        per_replica: false,
-        no_backup: false,
-        mode: None,
-        upload: None,
-        create: false,
-        backup: None,
+        ..mount(VolumeKind::Config, "settings")
     };
     Specification { volumes: vec![volume], ..gated("w", 1, "v1") }
 }
