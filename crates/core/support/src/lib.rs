@@ -5,6 +5,7 @@ pub mod http1;
 pub mod input;
 pub mod locks;
 pub mod quota;
+pub mod sockets;
 pub mod threads;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

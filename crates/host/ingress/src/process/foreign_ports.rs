@@ -4,18 +4,19 @@
 //! file, so it also protects the port after a restart of this process or of the host.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 use std::time::{Duration, Instant};
+
+use ring_support::sockets::{ListeningSocket, listening};
 
 use super::privileges;
 
 /// An engine can close the port of an instance shortly after it has reported the end of that instance.
 const TAKEOVER_GRACE: Duration = Duration::from_secs(10);
-/// The state of a listening socket in `/proc/net/tcp`.
-const LISTEN: &str = "0A";
 
 pub(super) struct ForeignPorts {
     file: File,
@@ -57,11 +58,12 @@ impl ForeignPorts {
         if self.released.contains_key(&port) {
             return;
         }
-        let is_foreign = |(user, inode)| !privileges::is_ingress_user(user) && !self.own.values().any(|own| *own == inode);
-        let has_foreign = |file| fs::read_to_string(file).map(|table| listeners(&table, port).any(is_foreign));
-        // An unreadable table counts as a listener. A host without IPv6 lacks the second table.
-        if has_foreign("/proc/thread-self/net/tcp").unwrap_or(true) || has_foreign("/proc/thread-self/net/tcp6").unwrap_or(false)
-        {
+        let is_own = |socket: &ListeningSocket| {
+            privileges::is_ingress_user(socket.user) || self.own.values().any(|own| *own == socket.inode)
+        };
+        let is_foreign = |socket: &ListeningSocket| socket.address.port() == port && !is_own(socket);
+        // An unreadable table counts as a listener.
+        if listening(Path::new("/proc/thread-self")).ok().is_none_or(|sockets| sockets.iter().any(is_foreign)) {
             self.ports.insert(port);
             self.save();
         }
@@ -74,17 +76,6 @@ impl ForeignPorts {
             tracing::warn!("cannot store the ports of other programs: {error}; a new ingress process can take these ports");
         }
     }
-}
-
-/// The user and the inode of each socket that listens on a port.
-fn listeners(table: &str, port: u16) -> impl Iterator<Item = (u32, u64)> {
-    let suffix = format!(":{port:04X}");
-    table.lines().filter_map(move |line| match line.split_whitespace().collect::<Vec<_>>()[..] {
-        [_, local, _, LISTEN, _, _, _, user, _, inode, ..] if local.ends_with(&suffix) => {
-            user.parse().ok().zip(inode.parse().ok())
-        }
-        _ => None,
-    })
 }
 
 #[cfg(test)]
