@@ -111,6 +111,12 @@ fn wait(world: &mut World, span: Span) {
     world.settle();
 }
 
+/// Ends the first instance of a deployment, and lets the cluster react.
+fn exit(world: &mut World, label: &str, code: i32) {
+    world.end(world.live(current(world, label))[0].id, ExitOutcome::Code(code));
+    run(world, 30);
+}
+
 /// Simulates agents and the leader for a number of seconds.
 pub(crate) fn run(world: &mut World, seconds: u32) {
     for _ in 0..seconds {

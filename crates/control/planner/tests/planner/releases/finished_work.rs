@@ -11,11 +11,6 @@ fn step(image: &str) -> Specification {
     Specification { image: image.to_owned(), restart_on: RestartOn::Never, ..worker("setup", 1) }
 }
 
-fn exit(world: &mut World, label: &str, code: i32) {
-    world.end(world.live(current(world, label))[0].id, ExitOutcome::Code(code));
-    run(world, 20);
-}
-
 /// A release in which the step and the server have this image.
 fn set_up(world: &mut World, image: &str) {
     release(world, Rollback, &[step(image), gated("web", 1, image)]);

@@ -8,21 +8,16 @@ fn watched(world: &mut World, image: &str) {
     run(world, 20);
 }
 
-fn crash(world: &mut World, label: &str) {
-    world.end(world.live(current(world, label))[0].id, ExitOutcome::Code(1));
-    run(world, 30);
-}
-
 #[test]
 fn a_crash_during_the_watch_rolls_back() {
     let mut world = cluster();
     watched(&mut world, "1");
     watched(&mut world, "2");
     assert_eq!(statuses(&world), [Succeeded, Succeeded]);
-    crash(&mut world, "web");
+    exit(&mut world, "web", 1);
     assert_eq!((statuses(&world), serving(&world, "web")), (vec![Succeeded, Failed, Succeeded], vec!["1".to_owned()]));
     assert_eq!(numbered(&world, 2).failed_member, Some(name("web")));
-    crash(&mut world, "web");
+    exit(&mut world, "web", 1);
     assert_eq!(statuses(&world).len(), 3, "a rollback has no watch");
 }
 
@@ -30,11 +25,11 @@ fn a_crash_during_the_watch_rolls_back() {
 fn a_first_release_an_unchanged_worker_and_a_later_crash_keep_the_success() {
     let mut world = cluster();
     watched(&mut world, "1");
-    crash(&mut world, "web");
+    exit(&mut world, "web", 1);
     watched(&mut world, "2");
-    crash(&mut world, "api");
+    exit(&mut world, "api", 1);
     run(&mut world, 30);
-    crash(&mut world, "web");
+    exit(&mut world, "web", 1);
     assert_eq!((statuses(&world), serving(&world, "web")), (vec![Succeeded, Succeeded], vec!["2".to_owned()]));
 }
 
@@ -46,7 +41,7 @@ fn a_restart_does_not_end_the_watch() {
     world.restart_or_rollback(current(&world, "web"), Command::RestartDeployment).unwrap();
     run(&mut world, 20);
     assert_eq!(statuses(&world), [Succeeded, Succeeded]);
-    crash(&mut world, "web");
+    exit(&mut world, "web", 1);
     assert_eq!(statuses(&world), [Succeeded, Failed, Succeeded]);
 }
 
