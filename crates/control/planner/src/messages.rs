@@ -143,6 +143,11 @@ pub(crate) fn out_of_reach() -> String {
         .to_owned()
 }
 
+/// A new instance of a worker without checks has no listening socket yet.
+pub(crate) fn not_listening() -> String {
+    "it does not listen on a port yet, unlike the old version; if it never will, apply with --force".to_owned()
+}
+
 /// Explains why the exit status is unknown.
 pub(crate) fn unknown_exit(reason: UnknownExit) -> &'static str {
     match reason {

@@ -2,8 +2,8 @@
 
 use ring_state::InstanceReport;
 use ring_types::{
-    ExitOutcome, ExitStatus, FailingCheck, Goal, Health, InstanceState, Interruption, NodeCapacity, NodeInfo, NodeStatus,
-    Obstacle, PullProgress, RuntimeReport, StartFailure, StopCause, UnknownExit,
+    ExitOutcome, ExitStatus, FailingCheck, Goal, Health, InstanceState, Interruption, Listener, NodeCapacity, NodeInfo,
+    NodeStatus, Obstacle, PullProgress, RuntimeReport, StartFailure, StopCause, UnknownExit,
 };
 
 message! {
@@ -14,7 +14,7 @@ message! {
     RuntimeReport => RuntimeReport { kind, version, problem }
     InstanceReport => InstanceReport {
         instance, state, address, image_digest, started_at, exit, health, cut_off, prepared, volumes, process_ended, obstacle,
-        pull, interruption, memory_kills, local_image, data_paths, lost_files,
+        pull, interruption, memory_kills, local_image, data_paths, lost_files, listener,
     }
     PullProgress => PullProgress { bytes, total }
     Health => Health { ready, failing, unproven }
@@ -33,6 +33,7 @@ oneof! {
 enumeration! {
     Obstacle => Obstacle { DataMissing, UnknownUser, UploadConflict, DataMoved, Other }
     Interruption => Interruption { HostShutdown, EngineRestart, Signal, HostMemory, ClientLost }
+    Listener => Listener { Awaited, Seen, Hidden }
     NodeStatus => NodeStatus { Joining, Ready, Unreachable, Lost }
     Goal => Goal { Run, Stop, Remove }
     InstanceState => InstanceState { Assigned, Claimed, Preparing, Starting, Running, Lost, Exited, Removed }

@@ -227,6 +227,8 @@ pub struct Instance {
     pub memory_kills: u32,
     /// See [`crate::InstanceReport::local_image`].
     pub local_image: bool,
+    /// See [`crate::InstanceReport::listener`].
+    pub listener: Option<ring_types::Listener>,
     /// The instance has the host name of its slot.
     pub host_suffix: Option<HostSuffix>,
     /// Index of the log entry that last changed the object.
@@ -246,7 +248,12 @@ impl Instance {
 
     /// The instance runs and has passed the checks that hold its requests back.
     pub fn is_ready(&self, spec: &Specification) -> bool {
-        self.state == InstanceState::Running && !self.process_ended && (!spec.waits_for_checks() || self.ready_at.is_some())
+        let has_passed = !self.awaits_listener() && (!spec.waits_for_checks() || self.ready_at.is_some());
+        self.state == InstanceState::Running && !self.process_ended && has_passed
+    }
+
+    pub fn awaits_listener(&self) -> bool {
+        self.listener == Some(ring_types::Listener::Awaited)
     }
 
     /// The instance counts in the usage of its node. An instance on a lost node counts too, since it may still run and use

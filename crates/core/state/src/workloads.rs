@@ -7,6 +7,7 @@ pub(crate) mod finished;
 pub(crate) mod image;
 pub(crate) mod job_data;
 pub(crate) mod job_images;
+pub(crate) mod listeners;
 pub(crate) mod parallel;
 pub(crate) mod retention;
 pub(crate) mod scale;

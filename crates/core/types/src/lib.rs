@@ -25,7 +25,7 @@ pub use observation::traffic;
 pub use observation::webhook::{EventFilter, HookKind, WebhookFormat};
 pub use outcome::consequence::{Accepted, Consequence, ConsequenceKind, LossName};
 pub use outcome::exit::{ExitOutcome, ExitStatus, StartFailure, UnknownExit};
-pub use outcome::health::{FailingCheck, Health};
+pub use outcome::health::{FailingCheck, Health, Listener};
 pub use outcome::interruption::Interruption;
 pub use outcome::reason::Reason;
 pub use outcome::start::{Obstacle, PullProgress};

@@ -267,6 +267,10 @@ impl Runtime for DockerRuntime {
         process::find(&self.containers, instance).await
     }
 
+    async fn is_listening(&self, instance: InstanceId) -> Result<Option<bool>, RuntimeError> {
+        Ok(self.process(instance).await?.and_then(|identity| process::is_listening(&identity)))
+    }
+
     async fn wait_ended(&self, process: &str) {
         process::wait_ended(process).await;
     }

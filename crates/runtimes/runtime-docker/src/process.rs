@@ -45,6 +45,12 @@ pub(crate) async fn wait_ended(identity: &str) {
     }
 }
 
+/// See [`ring_runtime::Runtime::is_listening`]. The name server of Docker listens on a loopback address in each container.
+pub(crate) fn is_listening(identity: &str) -> Option<bool> {
+    let sockets = ring_support::sockets::listening(Path::new(&format!("/proc/{}", parse(identity)?.pid))).ok()?;
+    Some(sockets.iter().any(|socket| !socket.address.ip().to_canonical().is_loopback()))
+}
+
 /// See [`ring_runtime::Runtime::load`].
 pub(crate) fn load(containers: &Containers, instance: InstanceId) -> Option<ring_runtime::Load> {
     let id = containers.cached_id(instance)?;

@@ -199,6 +199,13 @@ pub trait Runtime: Send + Sync + 'static {
         Ok(None)
     }
 
+    /// Whether a running instance with its own network has a listening TCP socket that others can reach. None when this host cannot
+    /// see its sockets.
+    async fn is_listening(&self, instance: InstanceId) -> Result<Option<bool>, RuntimeError> {
+        let _ = instance;
+        Ok(None)
+    }
+
     /// Returns when a result of [`Self::process`] has certainly ended. It does not use the engine.
     async fn wait_ended(&self, process: &str) {
         let _ = process;

@@ -5,10 +5,13 @@ use ring_types::{Goal, InstanceState};
 
 use crate::messages;
 
-/// Whether a check or a route has not reached the instance.
+/// Whether a check or a route has not reached the instance, or it does not listen yet.
 pub(super) fn lacks(state: &State, instance: &Instance, deployment: &Deployment) -> bool {
     let is_unproven = instance.health.as_deref().is_some_and(|health| health.unproven.is_some() || !health.ready);
-    is_unproven || cut_off_node(state, instance, deployment).is_some() || is_out_of_reach(state, instance, deployment)
+    is_unproven
+        || instance.awaits_listener()
+        || cut_off_node(state, instance, deployment).is_some()
+        || is_out_of_reach(state, instance, deployment)
 }
 
 /// Describes the first instance for which the cause is known.
@@ -17,6 +20,7 @@ pub(crate) fn describe(state: &State, deployment: &Deployment) -> Option<String>
     running.find_map(|instance| match cut_off_node(state, instance, deployment) {
         Some(node) => Some(messages::cut_off_from_ingress(&node.name)),
         None if is_out_of_reach(state, instance, deployment) => Some(messages::out_of_reach()),
+        None if instance.awaits_listener() => Some(messages::not_listening()),
         None => instance.health.as_deref()?.unproven.clone().filter(|cause| !cause.is_empty()),
     })
 }

@@ -34,6 +34,7 @@ mod jobs;
 mod kept_capacity;
 mod kept_volumes;
 mod late_reports;
+mod listeners;
 mod members;
 mod node_support;
 mod nodes;

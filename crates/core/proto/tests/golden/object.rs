@@ -323,6 +323,7 @@ pub(crate) fn instance() -> Instance {
         interruption: None,
         memory_kills: 0,
         local_image: false,
+        listener: None,
         host_suffix: None,
     }
 }

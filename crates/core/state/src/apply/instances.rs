@@ -70,6 +70,7 @@ impl Tx<'_> {
         after.started_at = after.started_at.or(report.started_at);
         after.prepared |= report.prepared;
         after.local_image |= report.local_image;
+        after.listener = report.listener.or(after.listener);
         after.memory_kills = after.memory_kills.max(report.memory_kills);
         after.pull = report.pull.map(Box::new);
         after.process_ended |= report.process_ended && self.is_worker(before);
@@ -143,7 +144,7 @@ impl Tx<'_> {
             after.health = Some(Box::new(health.clone()));
         }
         let runs = after.state == InstanceState::Running && !after.process_ended;
-        let ready = runs && after.health.as_deref().is_some_and(|health| health.ready);
+        let ready = runs && !after.awaits_listener() && after.health.as_deref().is_some_and(|health| health.ready);
         after.ready_at = if ready { after.ready_at.or(Some(self.at)) } else { None };
     }
 

@@ -42,6 +42,8 @@ pub struct InstanceReport {
     pub data_paths: DataPaths,
     /// Why the instance has started without the files of its [sources](crate::State::file_sources).
     pub lost_files: Option<String>,
+    /// None until the instance listens. Only workers that are judged by their sockets have it.
+    pub listener: Option<ring_types::Listener>,
 }
 
 impl InstanceReport {
@@ -67,6 +69,7 @@ impl InstanceReport {
             local_image: false,
             data_paths: DataPaths::new(),
             lost_files: None,
+            listener: None,
         }
     }
 

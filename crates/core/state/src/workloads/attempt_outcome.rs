@@ -139,6 +139,7 @@ mod tests {
             interruption: None,
             memory_kills: 0,
             local_image: false,
+            listener: None,
             host_suffix: None,
         }
     }

@@ -24,3 +24,14 @@ pub struct FailingCheck {
     /// The result of the last failed probe, for people.
     pub message: String,
 }
+
+/// What the cluster knows about the TCP sockets of a worker without checks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Listener {
+    /// The instances that this one replaces listen, so it is not ready before it does.
+    Awaited,
+    /// The instance has listened on an address that others can reach.
+    Seen,
+    /// The agent cannot see the sockets of the instance.
+    Hidden,
+}

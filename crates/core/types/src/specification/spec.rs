@@ -288,6 +288,21 @@ impl Specification {
         self.kind == Kind::Worker && self.health_checks.iter().any(|check| check.readiness || check.implicit_readiness)
     }
 
+    /// An instance of this worker passes its files outside of volumes on to the next one.
+    pub const fn keeps_files(&self) -> bool {
+        self.stable_name && self.is_container_worker()
+    }
+
+    /// This worker has no check of its own, so a listening socket is the best sign that an instance has started.
+    pub fn is_judged_by_sockets(&self) -> bool {
+        let has_own_check = self.health_checks.iter().any(|check| check.kind != Probe::Image);
+        self.is_container_worker() && self.network != NetworkMode::Host && !has_own_check
+    }
+
+    const fn is_container_worker(&self) -> bool {
+        matches!((self.kind, self.runtime), (Kind::Worker, RuntimeKind::Docker | RuntimeKind::Podman))
+    }
+
     /// A worker with clients. It has no work that could end, so each exit is a failure.
     pub fn is_server(&self) -> bool {
         self.kind == Kind::Worker && !(self.ports.is_empty() && self.routes.is_empty())

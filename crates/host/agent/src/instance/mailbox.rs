@@ -65,6 +65,8 @@ pub(crate) struct InstanceUpdate {
     pub(crate) process_ended: bool,
     /// See [`ring_state::InstanceReport::memory_kills`].
     pub(crate) memory_kills: u32,
+    /// See [`ring_state::InstanceReport::listener`].
+    pub(crate) listener: Option<ring_types::Listener>,
     /// The stopping instance has no clients.
     pub(crate) is_unused: bool,
     /// The progress of a shutdown of the host.

@@ -130,12 +130,14 @@ fn merge_earlier(report: &mut InstanceReport, earlier: InstanceReport) {
         local_image,
         data_paths,
         lost_files,
+        listener,
     } = earlier;
     report.state = report.state.max(state);
     report.address = report.address.take().or(address);
     report.image_digest = report.image_digest.take().or(image_digest);
     report.local_image |= local_image;
     report.lost_files = report.lost_files.take().or(lost_files);
+    report.listener = report.listener.or(listener);
     report.started_at = report.started_at.or(started_at);
     report.exit = report.exit.take().or(exit);
     report.obstacle = report.obstacle.or(obstacle);

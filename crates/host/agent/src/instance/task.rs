@@ -61,6 +61,8 @@ pub(crate) struct InstanceTask {
     prober: Option<Prober>,
     /// Waits for the end of the process without the runtime.
     exit_watch: Option<AbortOnDropHandle<()>>,
+    /// Waits for the first listening socket of a worker without checks.
+    listener_watch: Option<AbortOnDropHandle<()>>,
     /// The runtime was asked for the process in this run.
     asked_process: bool,
     /// The volumes have received the uploads since the last preparation.
@@ -109,6 +111,7 @@ impl InstanceTask {
             history,
             prober: None,
             exit_watch: None,
+            listener_watch: None,
             asked_process: false,
             volumes_updated: false,
             failed_copies: 0,
@@ -221,6 +224,7 @@ impl InstanceTask {
         self.run_state.health = update.health.or(self.run_state.health.take());
         self.run_state.process_ended |= update.process_ended;
         self.run_state.is_unused |= update.is_unused;
+        self.run_state.listener = update.listener.or(self.run_state.listener);
         self.run_state.memory_kills = self.run_state.memory_kills.max(update.memory_kills);
         self.run_state.shutdown = self.run_state.shutdown.max(update.shutdown);
         if update.inspect {

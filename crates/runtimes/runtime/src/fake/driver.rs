@@ -137,6 +137,10 @@ impl Runtime for FakeRuntime {
         world.check_available().map(|()| world.script(instance).visible_process.then(|| instance.to_string()))
     }
 
+    async fn is_listening(&self, _: InstanceId) -> Result<Option<bool>, RuntimeError> {
+        Ok(Some(false))
+    }
+
     async fn wait_ended(&self, process: &str) {
         let runs =
             |world: &World| process.parse().is_ok_and(|instance| matches!(world.observed(instance), Observed::Running { .. }));

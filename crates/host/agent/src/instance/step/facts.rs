@@ -40,6 +40,10 @@ pub struct RunState {
     pub memory_kills: u32,
     /// Their number in the last queued report.
     pub queued_memory_kills: u32,
+    /// See [`InstanceReport::listener`].
+    pub listener: Option<ring_types::Listener>,
+    /// Its value in the last queued report.
+    pub queued_listener: Option<ring_types::Listener>,
     /// Last queued report of a prepared instance: the digest of its image, and whether the preparation is complete.
     pub queued_preparation: Option<(Option<String>, bool)>,
     /// The instance was created again with the image of its deployment.
@@ -97,6 +101,7 @@ impl RunState {
         self.queued_volumes |= !report.volumes.is_empty();
         self.queued_paths |= !report.data_paths.is_empty();
         self.queued_end |= report.process_ended;
+        self.queued_listener = report.listener.or(self.queued_listener);
         self.queued_memory_kills = self.queued_memory_kills.max(report.memory_kills);
         if report.state == InstanceState::Preparing {
             self.queued_preparation = Some((report.image_digest.clone(), report.prepared));
@@ -413,6 +418,7 @@ impl InstanceFacts<'_> {
         let has_news = (health.is_some() && health != self.run_state.queued_health)
             || (self.has_ended(record) && !self.run_state.queued_end)
             || self.run_state.memory_kills > self.run_state.queued_memory_kills
+            || self.run_state.listener != self.run_state.queued_listener
             || (!self.run_state.queued_paths && self.run_state.data_paths.as_ref().is_some_and(|paths| !paths.is_empty()))
             || (!self.run_state.queued_volumes && !self.is_job(record) && !record.volumes.is_empty());
         has_news.then(|| self.build_report(record, InstanceState::Running))
@@ -461,6 +467,7 @@ impl InstanceFacts<'_> {
             process_ended: runs && self.has_ended(record),
             memory_kills: self.run_state.memory_kills,
             lost_files: record.lost_files.clone(),
+            listener: self.run_state.listener,
             ..InstanceReport::new(self.instance, state)
         }))
     }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ring_runtime::{Observed, RuntimeError, RuntimeErrorKind};
-use ring_types::{ExitOutcome, Goal, UnknownExit};
+use ring_types::{ExitOutcome, Goal, Listener, UnknownExit};
+use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Clearing, InstanceTask};
@@ -17,6 +18,10 @@ use crate::instance::step::{is_probed, report_while_blocked};
 
 /// Time for a working runtime to return the exit status, before the agent reports the end of a process without it.
 const EXIT_STATUS_DELAY: Duration = Duration::from_secs(1);
+/// The shortest time between two looks at the sockets of an instance.
+const LISTENER_INTERVAL: Duration = Duration::from_secs(1);
+/// That time grows to this fraction of the age, because many workers never listen.
+const LISTENER_DIVISOR: u32 = 16;
 
 impl InstanceTask {
     /// Inspects the instance. For a worker, it also reads the volumes and the process if the ledger lacks them.
@@ -111,13 +116,16 @@ impl InstanceTask {
             export.begin(self.instance, record.runtime);
         }
         if self.record.as_ref().is_none_or(|record| record.phase != Phase::Started) {
-            (self.prober, self.exit_watch) = (None, None);
+            (self.prober, self.exit_watch, self.listener_watch) = (None, None, None);
             return;
         }
         self.adopt_folders();
         self.update_prober();
         if self.exit_watch.is_none() {
             self.exit_watch = self.record.as_ref().and_then(|record| self.watch_exit(record));
+        }
+        if self.listener_watch.is_none() {
+            self.listener_watch = self.watch_listener();
         }
     }
 
@@ -157,6 +165,23 @@ impl InstanceTask {
             let (history, mailbox) = (Arc::clone(&self.history), Arc::clone(&self.mailbox));
             self.prober = Some(Prober::start(subject, record.health.clone(), history, mailbox));
         }
+    }
+
+    fn watch_listener(&self) -> Option<AbortOnDropHandle<()>> {
+        let is_judged = matches!(&self.desired, Desired::Assigned(assignment) if assignment.spec.is_judged_by_sockets());
+        let (runtime, mailbox, instance) = (self.runtime().ok().filter(|_| is_judged)?, Arc::clone(&self.mailbox), self.instance);
+        Some(AbortOnDropHandle::new(tokio::spawn(async move {
+            let since = Instant::now();
+            let listener = loop {
+                tokio::time::sleep((since.elapsed() / LISTENER_DIVISOR).max(LISTENER_INTERVAL)).await;
+                match runtime.is_listening(instance).await {
+                    Ok(Some(true)) => break Listener::Seen,
+                    Ok(None) => break Listener::Hidden,
+                    Ok(Some(false)) | Err(_) => {}
+                }
+            };
+            mailbox.put(|update| update.listener = Some(listener));
+        })))
     }
 
     fn watch_exit(&self, record: &Record) -> Option<AbortOnDropHandle<()>> {
