@@ -4,6 +4,7 @@
 //! the changed entries on to the new container. It uses only the API, so the storage of the engine does not matter.
 
 mod entries;
+pub(crate) mod links;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -52,7 +53,7 @@ pub(crate) async fn inherit_files(containers: &Containers, from: InstanceId, to:
         return Ok(());
     }
     let request = containers.client.request_within(COPY_TIMEOUT, |docker| async move { copy(&docker, &old, &new).await });
-    request.await?.map_err(|error| containers.failed("the engine cannot copy them", &error))
+    request.await?.map_err(|error| containers.failed("the engine cannot copy", &error))
 }
 
 async fn copy(docker: &Docker, old: &str, new: &ContainerInspectResponse) -> Result<(), Error> {
@@ -87,17 +88,21 @@ async fn copy(docker: &Docker, old: &str, new: &ContainerInspectResponse) -> Res
 async fn mounts(docker: &Docker, id: &str, container: &ContainerInspectResponse) -> Result<Mounts, Error> {
     let mut all: Vec<_> = ENGINE_PATHS.iter().map(PathBuf::from).collect();
     for destination in container.mounts.iter().flatten().filter_map(|mount| mount.destination.as_deref()) {
-        let mut real = PathBuf::from("/");
-        for name in Path::new(destination).iter().skip(1) {
-            real.push(name);
-            if let Some(link) = stat(docker, id, &real).await?.filter(|found| found.file_mode & SYMLINK != 0) {
-                real.pop();
-                real.push(link.link_target);
-            }
-        }
-        all.extend([destination.into(), real]);
+        all.extend([destination.into(), real_path(docker, id, destination).await?]);
     }
     Ok(Mounts(all))
+}
+
+async fn real_path(docker: &Docker, id: &str, path: &str) -> Result<PathBuf, Error> {
+    let mut real = PathBuf::from("/");
+    for name in Path::new(path).iter().skip(1) {
+        real.push(name);
+        if let Some(link) = stat(docker, id, &real).await?.filter(|found| found.file_mode & SYMLINK != 0) {
+            real.pop();
+            real.push(link.link_target);
+        }
+    }
+    Ok(real)
 }
 
 /// No request deletes a file of a container that does not run. But the engines remove a path before they replace it, and a hard

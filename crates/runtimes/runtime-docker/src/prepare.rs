@@ -76,6 +76,7 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
     body.image = Some(image.reference);
     health::image::attach(containers, spec, &mut body).await?;
     crate::postgres::protect(containers, spec, &mut body).await?;
+    crate::inherit::links::resolve(containers, workload, &mut body).await?;
     let created = create_container(containers, workload, body).await;
     if matches!(&created, Err(error) if !error.retryable()) {
         containers.files.remove(workload.instance).await?;

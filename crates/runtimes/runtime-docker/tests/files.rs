@@ -30,6 +30,7 @@ fn service(commands: &str, secret: &'static str) -> Workload {
     let mut service = workload(&["sh", "-c", &format!("files() {{ sh -c \"$0\" files $1; }}; set -e; {commands}"), SCRIPT]);
     let spec = Arc::make_mut(&mut service.spec);
     IMAGE.clone_into(&mut spec.image);
+    (spec.kind, spec.stable_name) = (ring_types::Kind::Worker, true);
     let mount = |kind: &str, destination: &str| {
         let fields = json!({"type": kind, "source": "files", "destination": destination, "driver": "local", "permission": "rw"});
         serde_json::from_value(fields).unwrap()

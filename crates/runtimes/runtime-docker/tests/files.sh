@@ -8,7 +8,7 @@ image)
     for file in top app/edited app/gone "app/$long" app/tree/deep/file app/renewed/old app/was-folder/file app/was-file app/mode; do
         echo image >"$file"
     done
-    run ln -s ../run var/run
+    run ln -s /run var/run
     ;;
 change)
     cd /app
