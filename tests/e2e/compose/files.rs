@@ -17,6 +17,11 @@ services:
     command: [sh, -c, 'trap exit TERM; echo x >>/starts; sync; until rm /crash 2>/dev/null; do sleep 0.2; done; exit 1']
     secrets: [key]
     volumes: ['rows:/var/run/rows']
+    depends_on: {base: {condition: service_started, restart: true}}
+  base:
+    build: .
+    init: true
+    command: [sleep, '${BASE:-1000}']
 secrets: {key: {environment: KEY}}
 volumes: {rows: {}}
 ";
@@ -38,10 +43,7 @@ fn check(name: &str, classic_store: bool) {
     net.join(&["a1"]).unwrap();
     let (laptop, docker, agent) = (Workstation::new(&net.lab, &net.cluster).unwrap(), net.lab.docker("a1"), net.agent("a1"));
     let folder = laptop.folder("shop").unwrap();
-    let dockerfile = format!("FROM {IMAGE}\nCOPY files.sh /\nRUN sh /files.sh image\n");
-    for (name, text) in [("compose.yaml", PROJECT), ("files.sh", SCRIPT), ("Dockerfile", &dockerfile), (".env", "KEY=one\n")] {
-        std::fs::write(folder.join(name), text).unwrap();
-    }
+    write_project(&folder);
     let shell = |script: &str| laptop.shell(&folder, script).and_then(Outcome::ok);
     let ok = |script: &str| shell(script).unwrap();
     let wait_for = |script: &str, expected: &str| {
@@ -62,7 +64,7 @@ fn check(name: &str, classic_store: bool) {
         wait_for("ring node list | grep a1 | grep -ci lost", "1");
         docker.up().and_then(|()| agent.start()).unwrap();
     };
-    let kill_agent_in_restart = || {
+    let kill_agent = || {
         let latest = || docker.ok(["ps", "--latest", "--quiet"]);
         let last = latest().unwrap();
         ok(CRASH);
@@ -75,8 +77,10 @@ fn check(name: &str, classic_store: bool) {
         ok("ring apply");
     };
     let (crash, stop_and_start) = (|| drop(ok(CRASH)), || drop(ok("ring stop shop/app; ring start shop/app")));
-    let steps: [&dyn Fn(); 6] =
-        [&crash, &kill_agent_in_restart, &stop_and_start, &fail_and_apply, &|| docker.restart().unwrap(), &reboot];
+    let restart = || drop(ok("ring deployment restart shop/app --wait"));
+    let change_base = || drop(ok("echo BASE=2000 >>.env; ring apply --wait"));
+    let engine = || docker.restart().unwrap();
+    let steps: [&dyn Fn(); _] = [&crash, &kill_agent, &stop_and_start, &fail_and_apply, &restart, &change_base, &engine, &reboot];
     for (starts, step) in (2..).zip(steps) {
         step();
         wait_start(starts);
@@ -85,9 +89,9 @@ fn check(name: &str, classic_store: bool) {
     let warnings = "ring deployment events shop/app | grep -c 'without the files' || true";
     assert_eq!(ok(warnings), "0");
 
-    ok("ring deployment restart shop/app --wait");
+    ok("ring apply app --force --wait");
     wait_start(1);
-    wait_containers(docker, 1);
+    wait_containers(docker, 2);
     ok("ring stop shop/app");
     docker.ok(["container", "prune", "--force"]).unwrap();
     ok("ring start shop/app");
@@ -97,6 +101,13 @@ fn check(name: &str, classic_store: bool) {
     wait_start(2);
     ok("ring delete .");
     wait_containers(docker, 0);
+}
+
+fn write_project(folder: &std::path::Path) {
+    let dockerfile = format!("FROM {IMAGE}\nCOPY files.sh /\nRUN sh /files.sh image\n");
+    for (name, text) in [("compose.yaml", PROJECT), ("files.sh", SCRIPT), ("Dockerfile", &dockerfile), (".env", "KEY=one\n")] {
+        std::fs::write(folder.join(name), text).unwrap();
+    }
 }
 
 fn wait_containers(docker: &Docker, count: usize) {

@@ -225,10 +225,12 @@ impl Inner {
 
     /// A start on another node, a deletion or a scaling can end the need for a container: see [`State::holds_files`].
     fn notify_file_holders(&self, state: &State, id: DeploymentId) {
-        if state.deployment(id).is_some_and(|worker| worker.spec.stable_name) {
-            for instance in state.instances_of(id).filter(|one| one.goal == ring_types::Goal::Remove) {
-                self.notify(Topic::Node(instance.node), &RowKey::Instance(instance.id));
-            }
+        let Some(worker) = state.deployment(id).filter(|worker| worker.spec.keeps_files()) else { return };
+        let records = state.deployments_named(&worker.spec.namespace, &worker.spec.name);
+        for instance in
+            records.flat_map(|record| state.instances_of(record.id)).filter(|one| one.goal == ring_types::Goal::Remove)
+        {
+            self.notify(Topic::Node(instance.node), &RowKey::Instance(instance.id));
         }
     }
 

@@ -270,8 +270,21 @@ impl<'a> User<'a> {
         if web.follows_db && serving(&before, Db).iter().any(|old| old.version != self.files.version(Db)) {
             self.wait_replaced(Rule::DependentNotRestarted, &before)?;
         }
-        check_no_outage(&self.records(), before.len(), web)?;
+        self.check_service(&before)?;
         self.check(true)
+    }
+
+    /// An update causes no outage. A restart for the database stops first instead, and keeps the files.
+    fn check_service(&self, before: &[Record]) -> Checked {
+        let (records, sequence) = (self.records(), self.files.sequence);
+        let (old, new) = (serving(before, Web), serving(&records, Web));
+        let has_new_db = serving(before, Db) != serving(&records, Db);
+        let is_same = old.iter().zip(&new).all(|(old, new)| (old.version, &old.build) == (new.version, &new.build));
+        if !(sequence.web.follows_db && has_new_db && is_same) {
+            return check_no_outage(&records, before.len(), sequence.web);
+        }
+        let is_kept = old.iter().all(|old| new.iter().any(|new| new.data == old.data));
+        require(is_kept || sequence.is_converted, Rule::LostFiles, || format!("{old:?} became {new:?}"))
     }
 
     /// Waits until each replica has a process that `before` lacks.
@@ -396,11 +409,11 @@ impl<'a> User<'a> {
 
     /// ring may refuse a rollback. In no case does it run a task.
     fn roll_back(&mut self, line: &str) -> Checked {
-        let from = self.records().len();
+        let before = self.records();
         self.command(&format!("{line} --wait"));
         self.check(true)?;
         self.wait_servers()?;
-        check_no_outage(&self.records(), from, self.files.sequence.web)
+        self.check_service(&before)
     }
 
     fn run_tool(&mut self, deletes: bool) -> Checked {

@@ -1,10 +1,13 @@
 //! Tests which container has the files of a worker with a stable name, and that its restarts return to them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ring_state::{Command, Instance};
-use ring_types::{CheckAction, ExitOutcome, Goal, InstanceId, NodeStatus, Span, Specification, StartFailure};
+use ring_state::{Command, Instance, InstanceReport};
+use ring_types::{CheckAction, ExitOutcome, Goal, InstanceId, InstanceState, NodeStatus, Prerequisite};
+use ring_types::{Span, Specification, StartFailure};
 
+use crate::completion::after;
 use crate::world::{World, check, worker};
 
 /// The second node becomes the emptier one, so only the files lead a restart to the first.
@@ -14,6 +17,7 @@ fn service(change: impl FnOnce(&mut Specification)) -> (World, Arc<Instance>) {
     change(&mut spec);
     world.create(spec);
     world.create(worker("other", 3));
+    world.resolve("sha256:1");
     world.run_for(5);
     world.node("empty", 4000, 8000, &[]);
     let first = world.slots()[&0].clone();
@@ -29,6 +33,33 @@ impl World {
         let next = self.live(self.db()).pop().unwrap();
         let sources = self.state.file_sources(&self.deployment(self.db()), next.slot).iter().map(|one| one.id).collect();
         (next, sources)
+    }
+
+    /// Lets the new instances of `db` find this build.
+    fn resolve(&mut self, digest: &str) {
+        self.settle();
+        for one in self.live(self.db()) {
+            self.claim(one.id);
+            let report = InstanceReport::new(one.id, InstanceState::Preparing);
+            self.send_report(InstanceReport { image_digest: Some(digest.to_owned()), ..report });
+        }
+    }
+
+    /// Lets the restart of `db` end. Returns the instances whose files have passed on, and the fewest ready instances.
+    fn finish_restart(&mut self) -> (BTreeSet<InstanceId>, u32) {
+        let (mut inherited, mut lowest) = (BTreeSet::new(), u32::MAX);
+        for _ in 0..90 {
+            self.settle();
+            for next in self.live(self.db()).iter().filter(|one| !one.hold && one.state < InstanceState::Running) {
+                let worker = self.deployment(next.deployment);
+                let Some(source) = self.state.file_sources(&worker, next.slot).first().copied() else { continue };
+                assert!(source.node == next.node && source.state == InstanceState::Exited, "{source:?} before {next:?}");
+                inherited.insert(source.id);
+            }
+            lowest = lowest.min(self.run_for(1));
+        }
+        assert_eq!(self.state.deployments().filter(|one| one.spec.name.as_str() == "db").count(), 1);
+        (inherited, lowest)
     }
 
     fn holds_files(&self, id: InstanceId) -> bool {
@@ -138,4 +169,65 @@ fn updates_deletions_and_fewer_replicas_release_the_files() {
         world.run_for(60);
         assert!(world.state.instances().all(|one| one.id != first.id && one.goal == Goal::Run));
     }
+}
+
+#[test]
+fn two_crashes_after_a_drain_keep_both_sets_of_files() {
+    let (mut world, first) = service(|spec| spec.replicas = 2);
+    world.drain_within(first.node, 600);
+    world.run_for(120);
+    world.set_schedulable(first.node, true);
+    let crashed = world.live(world.db());
+    for one in &crashed {
+        world.end(one.id, ExitOutcome::Code(1));
+    }
+    assert_eq!(world.finish_restart().0, crashed.iter().map(|one| one.id).collect());
+}
+
+#[test]
+fn a_restart_for_a_dependency_keeps_the_files_and_the_build() {
+    for (replicas, drains) in [(1, false), (3, false), (1, true), (2, true)] {
+        let mut world = World::with_nodes(1);
+        let mut spec = Specification { stable_name: true, ..after("base", Prerequisite::Running, worker("db", replicas)) };
+        spec.depends_on[0].restart = true;
+        world.create(worker("base", 1));
+        world.run_for(30);
+        world.create(spec);
+        world.resolve("sha256:1");
+        world.run_for(30);
+        world.node("empty", 4000, 8000, &[]);
+        if drains {
+            let node = world.slots()[&0].node;
+            world.drain_within(node, 600);
+            world.run_for(120);
+            world.set_schedulable(node, true);
+        }
+        let before: BTreeSet<_> = world.live(world.db()).iter().map(|one| one.id).collect();
+        world.create(Specification { image: "next".into(), ..worker("base", 1) });
+        assert_eq!(world.deployment(world.db()).image_digest.as_deref(), Some("sha256:1"));
+        let (inherited, lowest) = world.finish_restart();
+        assert_eq!(inherited, before, "{replicas} replicas, drained: {drains}");
+        assert!(drains || lowest == replicas - 1, "{lowest} of {replicas} replicas have served");
+    }
+}
+
+#[test]
+fn a_restart_by_a_user_keeps_the_files_unless_it_brings_another_build() {
+    for (digest, keeps) in [("sha256:1", true), ("sha256:2", false)] {
+        let (mut world, first) = service(|_| ());
+        world.restart_or_rollback(world.db(), Command::RestartDeployment).unwrap();
+        world.resolve(digest);
+        assert_eq!(world.finish_restart().0.contains(&first.id), keeps);
+    }
+}
+
+#[test]
+fn a_failed_restart_returns_the_newest_files_to_the_old_record() {
+    let (mut world, first) = service(|_| ());
+    world.restart_or_rollback(world.db(), Command::RestartDeployment).unwrap();
+    world.run_for(5);
+    let second = world.slots()[&0].clone();
+    assert!(second.deployment != first.deployment && second.state == InstanceState::Running);
+    world.restart_or_rollback(world.db(), Command::RollbackDeployment).unwrap();
+    assert_eq!(world.finish_restart().0, [second.id].into());
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use ring_proto::rows::{decode_row, encode_row};
-use ring_state::{Deployment, PreviousVersion, Release, Row};
-use ring_types::{DeploymentStatus, Specification};
+use ring_state::{Deployment, Instance, PreviousVersion, Release, Row};
+use ring_types::{DeploymentStatus, Listener, Specification};
 
 use crate::{VOLUME, check, object, release, spec};
 
@@ -26,6 +26,17 @@ fn release() -> Row {
     let mut new = Release { spared: vec!["debug".to_owned()], ..Release::clone(&old) };
     new.members[0].completed = true;
     Row::Release(Arc::new(new))
+}
+
+#[test]
+fn the_fields_of_restarts_and_listeners_keep_their_bytes() {
+    let restart = Deployment { files_origin: Some(object::deployment().id), ..object::deployment() };
+    let awaited = Instance { listener: Some(Listener::Awaited), ..object::instance() };
+    let rows =
+        [("deployment_with_files", Row::Deployment(Arc::new(restart))), ("instance_awaited", Row::Instance(Arc::new(awaited)))];
+    for (example, row) in rows {
+        check(example, &row, &encode_row(&row), |bytes| decode_row(row.key().table(), bytes));
+    }
 }
 
 #[test]

@@ -382,6 +382,8 @@ fn names_of_variant_examples() -> Vec<String> {
 const OTHER_EXAMPLES: &[&str] = &[
     "accepting_apply",
     "deployment_finished",
+    "deployment_with_files",
+    "instance_awaited",
     "release_finished",
     "limited_account",
     "limited_user",

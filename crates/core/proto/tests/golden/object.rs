@@ -261,6 +261,7 @@ pub(crate) fn deployment() -> Deployment {
         failed_starts: Vec::new(),
         anonymous_volumes: Vec::new(),
         volume_origin: None,
+        files_origin: None,
         restarted_digest: None,
         exact_image: false,
         membership: Default::default(),

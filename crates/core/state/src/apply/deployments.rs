@@ -96,9 +96,11 @@ impl Tx<'_> {
             let request = &requests[position];
             let restarts = self.follows_new_dependency(request, requests);
             let versions = self.state.deployments_named(&request.spec.namespace, &request.spec.name);
-            let fitting: Vec<_> =
-                versions.filter(|d| !restarts && !self.state.has_other_files(d, &request.spec)).map(|d| d.id).collect();
-            let outcome = self.apply_one(request, options, &|version| fitting.contains(&version.id));
+            let fitting: Vec<_> = versions.filter(|d| !self.state.has_other_files(d, &request.spec)).map(|d| d.id).collect();
+            let mut outcome = self.apply_one(request, options, &|version| fitting.contains(&version.id));
+            if restarts {
+                outcome = self.restart_if_kept(outcome, request, options.deadline);
+            }
             self.settle_files(outcome.id, request);
             // A release has these dependencies in its history, and sets them itself.
             self.edit_membership(outcome.id, |membership| {
@@ -357,6 +359,7 @@ impl Tx<'_> {
             failed_starts: Vec::new(),
             anonymous_volumes,
             volume_origin,
+            files_origin: None,
             restarted_digest,
             exact_image: true,
             membership,

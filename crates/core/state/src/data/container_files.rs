@@ -1,35 +1,55 @@
 //! The files that a worker with a stable name has written outside its volumes. They pass from the container of one instance to that
-//! of the next one, if both have the same version and node.
+//! of the next one, if both have the same node, and the same version or a restart of it.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use ring_types::{ExitOutcome, Goal, InstanceState, Kind, RuntimeKind};
+use ring_types::{DeploymentId, ExitOutcome, Goal, InstanceState};
 
-use crate::{Deployment, Instance, State};
+use crate::{Deployment, Instance, State, Strategy};
+
+impl Deployment {
+    /// The records with the same owner pass their files on to each other.
+    pub(crate) fn files_owner(&self) -> DeploymentId {
+        self.files_origin.unwrap_or(self.id)
+    }
+}
 
 impl State {
     /// Whether a later instance may need the container of this one. Its node then keeps it, also with the goal `remove`.
     pub fn holds_files(&self, instance: &Instance) -> bool {
-        let Some(worker) = self.deployment(instance.deployment).filter(|worker| keeps_files(worker)) else { return false };
-        let mut others = self.instances_of_slot(worker.id, instance.slot);
+        let Some(worker) = self.deployment(instance.deployment).filter(|worker| worker.spec.keeps_files()) else { return false };
+        let mut others = self.file_holders(worker, instance.slot);
         let is_latest = may_have_files(instance) && !others.any(|other| other.started_at.is_some() && age(other) > age(instance));
-        is_latest && (instance.goal < Goal::Remove || self.expects_successor(worker, instance))
+        let mut heirs = self.records_with_files_of(worker).filter(|record| needs_files(record));
+        is_latest && heirs.any(|heir| instance.goal < Goal::Remove || self.expects_successor(heir, instance))
     }
 
-    /// The ended instances whose files the next one of a slot may get, the newest first. There are several only if it is unknown
-    /// whether the newer ones have started.
+    /// The instances whose files the next one of a slot may get, the newest first. There are several only if it is unknown whether
+    /// the newer ones have started. They have ended, except that of a restarted record, for which the next one waits on hold.
     pub fn file_sources(&self, worker: &Deployment, slot: u32) -> Vec<&Instance> {
-        if !keeps_files(worker) {
+        if !needs_files(worker) {
             return Vec::new();
         }
         let replacement = (self.first_slot_without_files(worker) == Some(slot)).then(|| worker.desired_replicas());
-        let replacements = replacement.into_iter().flat_map(|slot| self.instances_of_slot(worker.id, slot));
-        let all = self.instances_of_slot(worker.id, slot).chain(replacements.filter(|one| one.goal == Goal::Remove));
-        let mut sources: Vec<&Instance> =
-            all.filter(|one| !one.state.is_live() && self.holds_files(one)).map(AsRef::as_ref).collect();
+        let replacements = replacement.into_iter().flat_map(|slot| self.file_holders(worker, slot));
+        // An update by slots would not stop the instance of another slot first.
+        let replacements = replacements.filter(|one| !one.state.is_live() || worker.has_strategy(Strategy::AtOnce));
+        let all = self.file_holders(worker, slot).chain(replacements);
+        let is_awaited = |one: &Instance| one.deployment != worker.id && one.started_at.is_some();
+        let mut sources: Vec<_> = all.filter(|one| (!one.state.is_live() || is_awaited(one)) && self.holds_files(one)).collect();
         sources.sort_by_key(|one| Reverse(age(one)));
         sources
+    }
+
+    fn records_with_files_of(&self, worker: &Deployment) -> impl Iterator<Item = &Deployment> + use<'_> {
+        let owner = worker.files_owner();
+        let records: Vec<_> = self.deployments_named(&worker.spec.namespace, &worker.spec.name).map(AsRef::as_ref).collect();
+        records.into_iter().filter(move |record: &&Deployment| record.files_owner() == owner)
+    }
+
+    fn file_holders(&self, worker: &Deployment, slot: u32) -> impl Iterator<Item = &Instance> + use<'_> {
+        self.records_with_files_of(worker).flat_map(move |record| self.instances_of_slot(record.id, slot)).map(AsRef::as_ref)
     }
 
     fn expects_successor(&self, worker: &Deployment, removed: &Instance) -> bool {
@@ -52,14 +72,12 @@ impl State {
     fn first_slot_without_files(&self, worker: &Deployment) -> Option<u32> {
         let has_files = |one: &Instance| one.started_at.is_some() && one.state != InstanceState::Removed;
         let replicas = if worker.spec.every_node { 0 } else { worker.desired_replicas() };
-        (0..replicas).find(|slot| !self.instances_of_slot(worker.id, *slot).any(|one| has_files(one)))
+        (0..replicas).find(|slot| !self.file_holders(worker, *slot).any(has_files))
     }
 }
 
-fn keeps_files(worker: &Deployment) -> bool {
-    let spec = &worker.spec;
-    let has_containers = matches!(spec.runtime, RuntimeKind::Docker | RuntimeKind::Podman);
-    spec.stable_name && spec.kind == Kind::Worker && has_containers && !worker.deleting && !worker.has_failed_rollout()
+fn needs_files(worker: &Deployment) -> bool {
+    worker.spec.keeps_files() && !worker.deleting && !worker.has_failed_rollout()
 }
 
 fn may_have_files(instance: &Instance) -> bool {
@@ -68,6 +86,7 @@ fn may_have_files(instance: &Instance) -> bool {
     instance.state != InstanceState::Removed && (instance.started_at.is_some() || may_have_started)
 }
 
+/// An instance on hold can be older than the last one that has run before it.
 fn age(instance: &Instance) -> impl Ord + use<> {
-    (instance.created_at, instance.attempt, instance.id)
+    (instance.running_since.unwrap_or(instance.created_at), instance.attempt, instance.id)
 }

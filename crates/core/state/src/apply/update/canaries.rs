@@ -17,7 +17,9 @@ impl Tx<'_> {
     pub(in crate::apply) fn start_canaries(&mut self, outcomes: &[DeploymentOutcome]) -> Result<(), RefusalReason> {
         for one in outcomes {
             let is_new = matches!(one.outcome, DeploymentChange::Updated(_) | DeploymentChange::Replaced(_));
-            if let Some(child) = self.state.deployment(one.id).filter(|d| is_new && d.canary_policy().is_some()).cloned() {
+            // A restart that keeps its files has the same build, and never runs beside the old version.
+            let needs_canary = |d: &&Arc<Deployment>| is_new && d.canary_policy().is_some() && d.files_origin.is_none();
+            if let Some(child) = self.state.deployment(one.id).filter(needs_canary).cloned() {
                 self.start_canary(&child)?;
             }
         }

@@ -72,8 +72,9 @@ impl Tx<'_> {
             if worker.stopped || worker.is_finished_worker() {
                 // Nothing runs, and a new version would start.
                 self.edit_membership(worker.id, |membership| membership.configs.retain(|pinned, _| pinned != name.as_str()));
-            } else if let Some(new) =
-                self.restart_unasked(&worker, deadline).and_then(|one| self.state.deployment(one.id).cloned())
+            } else if let Some(new) = self
+                .restart_unasked(&worker, deadline, Self::replace_with_copy)
+                .and_then(|one| self.state.deployment(one.id).cloned())
             {
                 self.follow_current_files(&new);
             }

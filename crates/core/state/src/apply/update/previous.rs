@@ -33,6 +33,7 @@ impl Deployment {
     /// Turns a restart into a version of its own, because it has another image or other files than the restarted one.
     pub(in crate::apply) fn become_version(&mut self) {
         let digest = self.restarted_digest.take();
+        self.files_origin = None;
         if self.tested_predecessor().is_none() {
             self.previous = Some(self.with_digest(digest));
         }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ring_types::{DeploymentId, Kind, Name, Span};
 
+use super::strategy::Pace;
 use crate::apply::deployments::ApplyOptions;
 use crate::apply::{CommandResult, Tx};
 use crate::state::uuid_from;
@@ -28,7 +29,8 @@ impl Tx<'_> {
         let mut reply = self.restart_with_dependents(request)?;
         let mut workers = vec![request.successor];
         for other in self.other_followers(&worker, &jobs) {
-            let outcome = self.restart_unasked(&other, ApplyOptions::new(false, request.rollout_deadline).deadline);
+            let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
+            let outcome = self.restart_unasked(&other, deadline, Self::replace_with_copy);
             workers.extend(outcome.iter().map(|one| one.id));
             if let Reply::Deployments(all) = &mut reply {
                 all.extend(outcome);
@@ -73,6 +75,35 @@ impl Tx<'_> {
             && self.state.deployment_named(&spec.namespace, &spec.name).is_some_and(|current| has_connected(current))
     }
 
+    /// Restarts a worker that [follows a new dependency](Self::follows_new_dependency), unless its request has replaced it.
+    pub(in crate::apply) fn restart_if_kept(
+        &mut self,
+        applied: DeploymentOutcome,
+        request: &ApplyDeployment,
+        deadline: Span,
+    ) -> DeploymentOutcome {
+        if applied.id == request.id {
+            return applied;
+        }
+        let restart = ReplaceDeployment { id: applied.id, successor: request.id, rollout_deadline: Some(deadline) };
+        match self.restart_for_dependency(&restart) {
+            Ok(Reply::Deployments(mut outcomes)) => outcomes.pop().unwrap_or(applied),
+            _ => applied,
+        }
+    }
+
+    /// No user has asked for a change of this worker, so it keeps its build and its files.
+    fn restart_for_dependency(&mut self, request: &ReplaceDeployment) -> CommandResult {
+        let current = self.find_replaceable(request)?;
+        let is_updating = current.is_rolling_out() && current.files_origin.is_none();
+        let pace = if current.spec.keeps_files() && !is_updating { Pace::StopFirst } else { Pace::Default };
+        let outcome = self.create_copy(&current, request, pace);
+        if let Some(digest) = &current.image_digest {
+            self.pin_digest(request.successor, digest);
+        }
+        Ok(Reply::Deployments(vec![outcome]))
+    }
+
     /// Restarts the other workers that have `restart` for one of the new versions, and then their dependents.
     pub(in crate::apply) fn restart_dependents(
         &mut self,
@@ -94,7 +125,7 @@ impl Tx<'_> {
             };
             let dependents = self.state.dependents_of(namespace, name).filter_map(|id| self.state.deployment(id));
             for worker in dependents.filter(follows).cloned().collect::<Vec<_>>() {
-                let outcome = self.restart_unasked(&worker, deadline);
+                let outcome = self.restart_unasked(&worker, deadline, Self::restart_for_dependency);
                 open.extend(outcome.iter().map(|one| one.id));
                 restarted.extend(outcome);
             }
@@ -103,10 +134,15 @@ impl Tx<'_> {
     }
 
     /// Restarts a worker for which the request has no id. A running update begins again. None if the worker cannot start now.
-    pub(super) fn restart_unasked(&mut self, worker: &Deployment, deadline: Span) -> Option<DeploymentOutcome> {
+    pub(super) fn restart_unasked(
+        &mut self,
+        worker: &Deployment,
+        deadline: Span,
+        restart: fn(&mut Self, &ReplaceDeployment) -> CommandResult,
+    ) -> Option<DeploymentOutcome> {
         let successor = derived_id(worker.id, self.revision.0.into());
         let request = ReplaceDeployment { id: worker.id, successor, rollout_deadline: Some(deadline) };
-        let Ok(Reply::Deployments(mut outcomes)) = self.restart_member(&request, Self::replace_with_copy) else { return None };
+        let Ok(Reply::Deployments(mut outcomes)) = self.restart_member(&request, restart) else { return None };
         let outcome = outcomes.pop()?;
         // An undecided canary stays one, because its version is untested. It has run beside the same parent so far.
         if worker.is_canary() {

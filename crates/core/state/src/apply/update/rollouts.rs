@@ -32,17 +32,34 @@ impl Tx<'_> {
     /// Replaces a deployment by a record with the same specification, also during its update.
     pub(in crate::apply) fn replace_with_copy(&mut self, request: &ReplaceDeployment) -> CommandResult {
         let current = self.find_replaceable(request)?;
+        let pace = if current.spec.kind == Kind::Job { Pace::Together } else { Pace::Default };
+        Ok(Reply::Deployments(vec![self.create_copy(&current, request, pace)]))
+    }
+
+    pub(super) fn create_copy(
+        &mut self,
+        current: &Arc<Deployment>,
+        request: &ReplaceDeployment,
+        pace: Pace,
+    ) -> DeploymentOutcome {
         let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
         let registry_password = current.registry_password.clone();
         let successor = ApplyDeployment { registry_password, ..ApplyDeployment::new(request.successor, current.spec.clone()) };
-        let pace = if current.spec.kind == Kind::Job { Pace::Together } else { Pace::Default };
-        let outcome = self.replace_deployment(&current, &successor, pace, deadline);
+        let outcome = self.replace_deployment(current, &successor, pace, deadline);
+        // A running container has no consistent copy. Another image ends the inheritance later: see `become_version`.
+        let inherits = |new: &&Arc<Deployment>| {
+            let may_keep_image = new.restarted_digest.is_some() || pace == Pace::StopFirst;
+            new.spec.keeps_files() && may_keep_image && !new.has_strategy(Strategy::StartFirst)
+        };
+        if let Some(new) = self.state.deployment(successor.id).filter(inherits).cloned() {
+            self.edit_deployment(&new, |d| d.files_origin = Some(current.files_owner()));
+        }
         if let Some(run) = current.run.clone() {
             self.set_run(successor.id, Run { replaced: false, ..run });
         }
         let message = format!("restarts {}", current.id);
         self.event(successor.id, EventLevel::Info, EventKind::RestartRequested, EventSubject::NONE, message);
-        Ok(Reply::Deployments(vec![outcome]))
+        outcome
     }
 
     pub(in crate::apply) fn rollback_deployment(&mut self, request: &ReplaceDeployment) -> CommandResult {

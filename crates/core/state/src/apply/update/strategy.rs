@@ -15,6 +15,8 @@ pub(in crate::apply) enum Pace {
     Together,
     /// A rolling update, unless the worker is a single replica without checks, routes and `update`. That one may not run twice.
     Default,
+    /// Each old instance stops before its successor starts.
+    StopFirst,
 }
 
 impl Tx<'_> {
@@ -32,8 +34,13 @@ impl Tx<'_> {
         let keeps_volumes = !is_updating && self.inherited_volumes(base, request).0 == Some(base.volume_owner());
         // No instance serves yet, so the new version can wait until the old ones have stopped and have reported their volumes.
         let awaits_volumes = keeps_volumes && self.may_have_unknown_volumes(base);
-        let may_roll = pace != Pace::Together && active && !awaits_volumes && self.state.can_roll_out(&base.spec, &request.spec);
-        let stops_first = self.shares_slot_data(base, request) || self.is_asked_to_stop_first(&request.spec);
+        // A drain has left an instance above the replicas. Its successor has another slot, so only a stop of all pairs them.
+        let is_displaced =
+            !base.spec.every_node && self.state.live_instances_of(base.id).any(|one| one.slot >= base.desired_replicas());
+        let is_together = pace == Pace::Together || (pace == Pace::StopFirst && is_displaced);
+        let may_roll = !is_together && active && !awaits_volumes && self.state.can_roll_out(&base.spec, &request.spec);
+        let stops_first =
+            pace == Pace::StopFirst || self.shares_slot_data(base, request) || self.is_asked_to_stop_first(&request.spec);
         let has_several = request.spec.every_node || (base.desired_replicas() > 1 && request.spec.wanted() > 1);
         let runs_twice = base.desired_replicas() > 1 || request.spec.wanted() > 1 || routes_of(&request.spec).next().is_some();
         let rolls = runs_twice || !request.spec.health_checks.is_empty() || request.spec.update.is_some();
@@ -67,7 +74,7 @@ impl Tx<'_> {
         let keeps_slots = |d: &Arc<Deployment>| d.has_open_slot_update() && self.state.startable_count(d.id) > 0;
         let mut versions = self.state.deployments_named(&spec.namespace, &spec.name);
         spec.update.is_some_and(|update| update.order == UpdateOrder::StopFirst)
-            || versions.any(|version| version.spec.update.is_some() && keeps_slots(version))
+            || versions.any(|version| (version.spec.update.is_some() || version.files_origin.is_some()) && keeps_slots(version))
     }
 
     /// Whether the slots of the requested version would use the data of a version that runs or can return.

@@ -71,7 +71,10 @@ impl Tx<'_> {
             for position in apply_order(&requests) {
                 let one = &wanted[position];
                 let restarts = tx.follows_new_dependency(&one.request, &requests);
-                let outcome = tx.apply_one(&one.request, options, &|version| !restarts && fitting.contains(&version.id));
+                let mut outcome = tx.apply_one(&one.request, options, &|version| fitting.contains(&version.id));
+                if restarts {
+                    outcome = tx.restart_if_kept(outcome, &one.request, options.deadline);
+                }
                 applied.insert(position, (tx.join_release(release, one, outcome.id), outcome));
             }
             for (member, outcome) in applied.into_values() {
