@@ -92,8 +92,8 @@ impl DeploymentPlanner<'_, '_> {
         let state = self.state;
         let is_prepared =
             |i: &Instance| i.hold && i.prepared && i.goal == Goal::Run && i.state.is_live() && state.is_reachable(i);
-        let prepared: BTreeSet<u32> =
-            state.instances_of(child.id).filter(|i| is_prepared(i) && state.is_replica(child, i.slot)).map(|i| i.slot).collect();
+        let prepared = state.instances_of(child.id).filter(|i| is_prepared(i) && state.is_replica(child, i.slot));
+        let prepared: BTreeSet<u32> = prepared.flat_map(|i| state.replaced_slots(child, i.slot)).collect();
         if prepared.is_empty() {
             return;
         }

@@ -186,7 +186,7 @@ fn two_crashes_after_a_drain_keep_both_sets_of_files() {
 
 #[test]
 fn a_restart_for_a_dependency_keeps_the_files_and_the_build() {
-    for (replicas, drains) in [(1, false), (3, false), (1, true), (2, true)] {
+    for (replicas, drains) in [(1, false), (3, false), (1, true), (2, true), (3, true)] {
         let mut world = World::with_nodes(1);
         let mut spec = Specification { stable_name: true, ..after("base", Prerequisite::Running, worker("db", replicas)) };
         spec.depends_on[0].restart = true;
@@ -207,7 +207,7 @@ fn a_restart_for_a_dependency_keeps_the_files_and_the_build() {
         assert_eq!(world.deployment(world.db()).image_digest.as_deref(), Some("sha256:1"));
         let (inherited, lowest) = world.finish_restart();
         assert_eq!(inherited, before, "{replicas} replicas, drained: {drains}");
-        assert!(drains || lowest == replicas - 1, "{lowest} of {replicas} replicas have served");
+        assert_eq!(lowest, replicas - 1, "{replicas} replicas, drained: {drains}");
     }
 }
 

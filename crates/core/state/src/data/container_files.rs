@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use ring_types::{DeploymentId, ExitOutcome, Goal, InstanceState};
 
-use crate::{Deployment, Instance, State, Strategy};
+use crate::{Deployment, Instance, State};
 
 impl Deployment {
     /// The records with the same owner pass their files on to each other.
@@ -33,13 +33,19 @@ impl State {
         }
         let replacement = (self.first_slot_without_files(worker) == Some(slot)).then(|| worker.desired_replicas());
         let replacements = replacement.into_iter().flat_map(|slot| self.file_holders(worker, slot));
-        // An update by slots would not stop the instance of another slot first.
-        let replacements = replacements.filter(|one| !one.state.is_live() || worker.has_strategy(Strategy::AtOnce));
+        let replacements = replacements.filter(|one| !one.state.is_live() || worker.files_origin.is_some());
         let all = self.file_holders(worker, slot).chain(replacements);
         let is_awaited = |one: &Instance| one.deployment != worker.id && one.started_at.is_some();
         let mut sources: Vec<_> = all.filter(|one| (!one.state.is_live() || is_awaited(one)) && self.holds_files(one)).collect();
         sources.sort_by_key(|one| Reverse(age(one)));
         sources
+    }
+
+    /// The slots whose instances a slot of this version replaces. The replacement in a drain has the slot above the replicas, and a
+    /// restart needs its files for the slot that it has left empty.
+    pub fn replaced_slots(&self, worker: &Deployment, slot: u32) -> impl Iterator<Item = u32> + use<> {
+        let is_empty = worker.files_origin.is_some() && self.first_slot_without_files(worker) == Some(slot);
+        std::iter::once(slot).chain(is_empty.then(|| worker.desired_replicas()))
     }
 
     fn records_with_files_of(&self, worker: &Deployment) -> impl Iterator<Item = &Deployment> + use<'_> {

@@ -30,7 +30,8 @@ impl State {
             other.id != worker.id && (updates || self.share_slot_data(worker, other))
         };
         let paired = self.versions_of(worker).filter(is_paired);
-        paired.flat_map(move |other| self.instances_of_slot(other.id, slot)).filter(|instance| may_start(instance))
+        let of = move |id| self.replaced_slots(worker, slot).flat_map(move |slot| self.instances_of_slot(id, slot));
+        paired.flat_map(move |other| of(other.id)).filter(|instance| may_start(instance))
     }
 
     /// The instances on a node that have to end before any instance of this worker starts there.

@@ -343,7 +343,9 @@ impl Tx<'_> {
         let Some(parent) = self.state.parent_of(child).filter(|_| !child.keeps_parent()) else { return false };
         if child.has_strategy(Strategy::BySlot) {
             let is_prepared = |i: &Arc<Instance>| i.hold && i.prepared && i.goal == Goal::Run && i.state.is_live();
-            return self.state.instances_of_slot(child.id, instance.slot).any(is_prepared) && self.state.spare_members(child) > 0;
+            let replaces = |i: &Arc<Instance>| self.state.replaced_slots(child, i.slot).any(|slot| slot == instance.slot);
+            return self.state.instances_of(child.id).any(|i| is_prepared(i) && replaces(i))
+                && self.state.spare_members(child) > 0;
         }
         // The instances on hold are the ones that need the room.
         let live = self.state.startable_count(child.id);

@@ -34,11 +34,7 @@ impl Tx<'_> {
         let keeps_volumes = !is_updating && self.inherited_volumes(base, request).0 == Some(base.volume_owner());
         // No instance serves yet, so the new version can wait until the old ones have stopped and have reported their volumes.
         let awaits_volumes = keeps_volumes && self.may_have_unknown_volumes(base);
-        // A drain has left an instance above the replicas. Its successor has another slot, so only a stop of all pairs them.
-        let is_displaced =
-            !base.spec.every_node && self.state.live_instances_of(base.id).any(|one| one.slot >= base.desired_replicas());
-        let is_together = pace == Pace::Together || (pace == Pace::StopFirst && is_displaced);
-        let may_roll = !is_together && active && !awaits_volumes && self.state.can_roll_out(&base.spec, &request.spec);
+        let may_roll = pace != Pace::Together && active && !awaits_volumes && self.state.can_roll_out(&base.spec, &request.spec);
         let stops_first =
             pace == Pace::StopFirst || self.shares_slot_data(base, request) || self.is_asked_to_stop_first(&request.spec);
         let has_several = request.spec.every_node || (base.desired_replicas() > 1 && request.spec.wanted() > 1);
