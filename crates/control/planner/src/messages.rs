@@ -144,8 +144,9 @@ pub(crate) fn out_of_reach() -> String {
 }
 
 /// A new instance of a worker without checks has no listening socket yet.
-pub(crate) fn not_listening() -> String {
-    "it does not listen on a port yet, unlike the old version; if it never will, apply with --force".to_owned()
+pub(crate) fn not_listening(is_update: bool) -> String {
+    let hint = if is_update { "; if it never will, apply with --force" } else { "" };
+    format!("it does not listen on a port yet, unlike the instance that it replaces{hint}")
 }
 
 /// Explains why the exit status is unknown.

@@ -20,7 +20,7 @@ pub(crate) fn describe(state: &State, deployment: &Deployment) -> Option<String>
     running.find_map(|instance| match cut_off_node(state, instance, deployment) {
         Some(node) => Some(messages::cut_off_from_ingress(&node.name)),
         None if is_out_of_reach(state, instance, deployment) => Some(messages::out_of_reach()),
-        None if instance.awaits_listener() => Some(messages::not_listening()),
+        None if instance.awaits_listener() => Some(messages::not_listening(deployment.is_rolling_out())),
         None => instance.health.as_deref()?.unproven.clone().filter(|cause| !cause.is_empty()),
     })
 }

@@ -1,4 +1,4 @@
-//! Tests that the rolling update of a server without checks waits until each new instance listens.
+//! Tests that the rolling update and the drain of a server without checks wait until each new instance listens.
 
 use ring_state::InstanceReport;
 use ring_types::{InstanceId, InstanceState, Listener, Specification};
@@ -58,4 +58,24 @@ fn nothing_waits_unless_all_old_instances_listen() {
         world.run_for(40);
         assert_eq!(running(&world, &old), 0);
     }
+}
+
+#[test]
+fn a_drain_waits_for_the_socket_but_a_further_replica_does_not() {
+    let mut world = World::with_nodes(2);
+    world.create(worker("db", 1));
+    world.run_for(15);
+    let old = world.slots()[&0].clone();
+    report(&mut world, old.id, Listener::Seen);
+    world.drain_within(old.node, 600);
+    world.run_for(40);
+    let new = world.slots()[&1].clone();
+    assert_eq!((running(&world, &[old.id]), new.serves(&world.deployment(world.db()).spec)), (1, false));
+    report(&mut world, new.id, Listener::Seen);
+    world.run_for(20);
+    assert_eq!(running(&world, &[old.id]), 0);
+
+    world.create(worker("db", 2));
+    world.run_for(5);
+    assert_eq!(world.state.serving_count(&world.deployment(world.db())), 2);
 }
