@@ -79,7 +79,7 @@ impl Tx<'_> {
         let Some(previous) = current.rollback_target() else {
             return Err(reason!(NoPreviousVersion, deployment = name_of(&current.spec)));
         };
-        if previous.runs_once() {
+        if previous.runs_once() || (current.is_completed_worker() && previous.spec.may_be_step()) {
             return Err(reason!(RollbackRepeatsWork, deployment = name_of(&current.spec)));
         }
         let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
