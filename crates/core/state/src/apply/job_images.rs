@@ -12,8 +12,10 @@ impl Tx<'_> {
         let Some((job, digest)) = self.state.build_to_follow(deployment) else { return };
         let (message, digest) =
             (format!("uses a build with which its dependency '{}' has run: {digest}", job.spec.name), digest.to_owned());
+        let job = job.id;
         self.pin_digest(deployment.id, &digest);
         self.record_member_digest(deployment.id);
         self.event(deployment.id, EventLevel::Info, EventKind::JobImage, EventSubject::NONE, message);
+        self.share_build(deployment, job, &digest);
     }
 }

@@ -10,7 +10,7 @@ use super::strategy::Pace;
 use crate::apply::deployments::ApplyOptions;
 use crate::apply::{CommandResult, Tx};
 use crate::state::uuid_from;
-use crate::{ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, ReplaceDeployment, Reply};
+use crate::{ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, Release, ReplaceDeployment, Reply};
 
 impl Tx<'_> {
     pub(in crate::apply) fn restart_with_dependents(&mut self, request: &ReplaceDeployment) -> CommandResult {
@@ -28,7 +28,7 @@ impl Tx<'_> {
         let jobs: Vec<_> = jobs.map(|job| (job.id, job.spec.name.to_string())).collect();
         let mut reply = self.restart_with_dependents(request)?;
         let mut workers = vec![request.successor];
-        for other in self.other_followers(&worker, &jobs) {
+        for other in self.other_followers(&worker, &jobs.iter().map(|(id, _)| *id).collect::<Vec<_>>()) {
             let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
             let outcome = self.restart_unasked(&other, deadline, Self::replace_with_copy);
             workers.extend(outcome.iter().map(|one| one.id));
@@ -51,15 +51,34 @@ impl Tx<'_> {
         Ok(reply)
     }
 
+    /// Gives the build that `worker` has taken from a job to the unchanged workers of its running release. Only a node can resolve a
+    /// tag, so the apply could not know that the build is new for them.
+    pub(in crate::apply) fn share_build(&mut self, worker: &Deployment, job: DeploymentId, digest: &str) {
+        let release = worker.membership.release.as_ref().and_then(|name| self.state.newest_release(&worker.spec.namespace, name));
+        let is_member = |release: &Release, id| release.members.iter().any(|member| member.deployment == Some(id));
+        let Some(release) = release.filter(|one| one.is_progressing() && is_member(one, worker.id)).cloned() else { return };
+        let is_behind = |other: &Arc<Deployment>| {
+            let has_other_build = other.image_digest.as_deref().is_some_and(|own| own != digest);
+            has_other_build && is_member(&release, other.id) && other.membership.skipped_dependencies.is_empty()
+        };
+        for other in self.other_followers(worker, &[job]).into_iter().filter(is_behind) {
+            // The release waits for the restart too, and records its build.
+            self.edit_members_with(&other, |one, member| {
+                if one.is_progressing() {
+                    (member.finished, member.image_digest) = (false, None);
+                }
+            });
+            self.restart_unasked(&other, release.deadline, Self::replace_with_copy);
+        }
+    }
+
     /// The running workers that would keep the former build of one of `jobs`. A restarted one no longer counts as running.
-    fn other_followers(&self, worker: &Deployment, jobs: &[(DeploymentId, String)]) -> Vec<Arc<Deployment>> {
+    fn other_followers(&self, worker: &Deployment, jobs: &[DeploymentId]) -> Vec<Arc<Deployment>> {
         let state = &*self.state;
         let follows = |other: &&Arc<Deployment>| {
             let is_current =
                 state.deployment_named(&other.spec.namespace, &other.spec.name).is_some_and(|one| one.id == other.id);
-            is_current
-                && has_connected(other)
-                && state.job_to_follow(other).is_some_and(|job| jobs.iter().any(|(id, _)| *id == job.id))
+            is_current && has_connected(other) && state.job_to_follow(other).is_some_and(|job| jobs.contains(&job.id))
         };
         state.deployments_in(&worker.spec.namespace).filter(follows).cloned().collect()
     }
