@@ -16,6 +16,7 @@ message! {
     ConfigVersion => ConfigVersion { number, config }
     Membership => Membership {
         release, configs, skipped_dependencies, runs_to_end, waited_until, secrets, folder_nodes, moves_data, data, is_scaled,
+        earlier_data,
     }
     ReleaseTarget => ReleaseTarget { namespace, name, if_release }
     ApplyRelease => ApplyRelease {

@@ -31,9 +31,14 @@ fn release() -> Row {
 #[test]
 fn the_fields_of_restarts_and_listeners_keep_their_bytes() {
     let restart = Deployment { files_origin: Some(object::deployment().id), ..object::deployment() };
+    let mut repeated = object::deployment();
+    repeated.membership.earlier_data = vec![VOLUME];
     let awaited = Instance { listener: Some(Listener::Awaited), ..object::instance() };
-    let rows =
-        [("deployment_with_files", Row::Deployment(Arc::new(restart))), ("instance_awaited", Row::Instance(Arc::new(awaited)))];
+    let rows = [
+        ("deployment_with_files", Row::Deployment(Arc::new(restart))),
+        ("deployment_repeated", Row::Deployment(Arc::new(repeated))),
+        ("instance_awaited", Row::Instance(Arc::new(awaited))),
+    ];
     for (example, row) in rows {
         check(example, &row, &encode_row(&row), |bytes| decode_row(row.key().table(), bytes));
     }

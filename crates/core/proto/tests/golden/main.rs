@@ -383,6 +383,7 @@ const OTHER_EXAMPLES: &[&str] = &[
     "accepting_apply",
     "deployment_finished",
     "deployment_with_files",
+    "deployment_repeated",
     "instance_awaited",
     "release_finished",
     "limited_account",

@@ -144,6 +144,7 @@ pub(crate) fn member() -> Row {
         folder_nodes: Vec::new(),
         moves_data: false,
         data: Default::default(),
+        earlier_data: Vec::new(),
         is_scaled: false,
         release: Some(name("store")),
         configs: pinned(2),

@@ -7,6 +7,9 @@ use ring_types::{DeploymentId, DeploymentStatus};
 use super::Tx;
 use crate::{Deployment, Transfer, TransferWork, VolumeCopy};
 
+/// The number of replaced volumes for which a result still counts.
+const EARLIER_DATA: usize = 16;
+
 impl Tx<'_> {
     pub(super) fn record_completion(&mut self, id: DeploymentId) {
         self.record_data_of(id, &[]);
@@ -19,7 +22,14 @@ impl Tx<'_> {
     pub(super) fn record_data_of(&mut self, id: DeploymentId, manifest: &[Arc<Deployment>]) {
         let Some(job) = self.state.deployment(id).filter(|one| one.status == DeploymentStatus::Completed) else { return };
         let data = self.state.data_of(job, manifest);
-        self.edit_membership(id, |membership| membership.data = data);
+        self.edit_membership(id, |membership| {
+            let (former, earlier) = (std::mem::replace(&mut membership.data, data), &mut membership.earlier_data);
+            for identity in former.into_values().filter(|one| membership.data.values().all(|present| present != one)) {
+                earlier.retain(|one| *one != identity);
+                earlier.push(identity);
+            }
+            earlier.drain(..earlier.len().saturating_sub(EARLIER_DATA));
+        });
     }
 
     /// A backup has the results of the work that had completed before it. Another run could overwrite the restored data.

@@ -146,6 +146,8 @@ pub struct Membership {
     pub moves_data: bool,
     /// The data with which a job or a worker has completed, or for which a user has accepted its result.
     pub data: DataIdentities,
+    /// The data that was in [`Self::data`] before, also in earlier runs of this version. `ring volume restore --undo` returns to such.
+    pub earlier_data: Vec<ring_types::VolumeId>,
     /// The replicas come from `ring scale`, and not from the last apply.
     pub is_scaled: bool,
 }

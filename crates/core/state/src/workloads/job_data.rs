@@ -63,7 +63,7 @@ impl State {
             } else {
                 *present.get(place)?
             };
-            (now != *identity).then_some(name)
+            (now != *identity && !job.membership.earlier_data.contains(&now)).then_some(name)
         })
     }
 

@@ -40,6 +40,44 @@ fn no_rollback_runs_an_earlier_version_of_a_step() {
 }
 
 #[test]
+fn no_rollback_runs_a_failed_step_after_its_repair() {
+    let mut world = cluster();
+    for (image, code) in [("1", 1), ("2", 0)] {
+        release(&mut world, Keep, &[step(image)]);
+        run(&mut world, 15);
+        exit(&mut world, "setup", code);
+    }
+    let refusal = world.restart_or_rollback(current(&world, "setup"), Command::RollbackDeployment).unwrap_err();
+    assert!(refusal.to_string().contains("would run its earlier version again"), "{refusal}");
+}
+
+#[test]
+fn the_workers_of_a_release_take_the_build_of_their_job_together() {
+    let mut world = cluster();
+    let resolve = |world: &mut World, digest: &str| {
+        let id = world.live(current(world, "migrate"))[0].id;
+        world.claim(id);
+        let report = ring_state::InstanceReport::new(id, InstanceState::Preparing);
+        world.send_report(ring_state::InstanceReport { image_digest: Some(digest.to_owned()), ..report });
+        run(world, 2);
+        world.finish_jobs();
+        run(world, 40);
+    };
+    let mut queue = DeploymentId(Uuid::nil());
+    for (version, digest, restarts) in [("1", "sha256:1", true), ("2", "sha256:1", false), ("3", "sha256:2", true)] {
+        let changed = |spec| Specification { command: vec![version.to_owned()], ..spec };
+        let [web, other] = ["web", "queue"].map(|label| after_migration(gated(label, 1, "app")));
+        release(&mut world, Keep, &[changed(migrate("app")), changed(web), other]);
+        resolve(&mut world, digest);
+        let builds = ["web", "queue"].map(|label| world.deployment(current(&world, label)).image_digest.clone().unwrap());
+        assert_eq!(builds, [digest; 2]);
+        assert_eq!(std::mem::replace(&mut queue, current(&world, "queue")) != queue, restarts, "version {version}");
+        let release = numbered(&world, version.parse().unwrap());
+        assert_eq!((release.status, release.members[2].image_digest.as_deref()), (Succeeded, Some(digest)));
+    }
+}
+
+#[test]
 fn an_automatic_rollback_does_not_create_a_deleted_step() {
     let mut world = cluster();
     set_up(&mut world, "1");
@@ -134,4 +172,9 @@ fn an_apply_asks_once_about_a_job_whose_data_was_replaced() {
     assert_eq!(apply_with_volume(&mut world, &["data", "cache"]), ["ns/migrate"]);
     assert_eq!(apply_with_volume(&mut world, &["data", "cache"]), [""; 0]);
     assert_eq!(apply_with_volume(&mut world, &["other", "cache"]), ["ns/migrate"]);
+    world.restart_or_rollback(current(&world, "migrate"), Command::RestartDeployment).unwrap();
+    run(&mut world, 5);
+    world.finish_jobs();
+    run(&mut world, 2);
+    assert_eq!(apply_with_volume(&mut world, &["data", "cache"]), [""; 0], "this version has seen that data before");
 }

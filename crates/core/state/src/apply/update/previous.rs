@@ -34,6 +34,7 @@ impl Deployment {
     pub(in crate::apply) fn become_version(&mut self) {
         let digest = self.restarted_digest.take();
         self.files_origin = None;
+        (self.membership.data, self.membership.earlier_data) = Default::default();
         if self.tested_predecessor().is_none() {
             self.previous = Some(self.with_digest(digest));
         }
@@ -56,7 +57,10 @@ impl Deployment {
             self.spec.placing_folders().eq(request.spec.placing_folders()) && self.spec.placement == request.spec.placement;
         let folder_nodes = if has_same_folders { own.folder_nodes.clone() } else { Vec::new() };
         let moves_data = own.moves_data && self.untested && differs_only_in_place(self, request);
-        Membership { release: own.release.clone(), configs, secrets, folder_nodes, moves_data, ..Membership::default() }
+        let is_repeated = !own.data.is_empty() && differs_only_in_place(self, request);
+        let (data, earlier_data) = if is_repeated { (own.data.clone(), own.earlier_data.clone()) } else { Default::default() };
+        let release = own.release.clone();
+        Membership { release, configs, secrets, folder_nodes, moves_data, data, earlier_data, ..Membership::default() }
     }
 }
 
