@@ -67,11 +67,13 @@ pub struct DeliveryError {
     pub reason: String,
     /// The time for which the receiver asked to get no requests.
     pub retry_after: Option<Span>,
+    /// The receiver no longer exists, so another attempt is useless.
+    pub is_final: bool,
 }
 
 impl From<String> for DeliveryError {
     fn from(reason: String) -> Self {
-        Self { reason, retry_after: None }
+        Self { reason, retry_after: None, is_final: false }
     }
 }
 
@@ -233,8 +235,9 @@ impl<C: Cluster> DeliveryLoop<C> {
         let options = &self.controller.options.deliveries;
         let attempt = delivery.attempts + 1;
         // A late heartbeat would report a cluster that may be down by then.
-        let again =
-            failed.is_some() && attempt < options.max_attempts && webhook.channel.format != Some(WebhookFormat::Heartbeat);
+        let again = failed.as_ref().is_some_and(|failed| !failed.is_final)
+            && attempt < options.max_attempts
+            && webhook.channel.format != Some(WebhookFormat::Heartbeat);
         let now = self.cluster.now();
         let retry_after = failed.as_ref().and_then(|failed| failed.retry_after).map(|after| options.limit_pause(after));
         if let Some(retry_after) = retry_after {

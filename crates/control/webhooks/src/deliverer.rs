@@ -1,33 +1,37 @@
 //! Sends a request to a webhook in its format.
 
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use async_trait::async_trait;
-use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
-use reqwest::{Client, RequestBuilder, Response, StatusCode};
+use reqwest::header::CONTENT_TYPE;
+use reqwest::{Client, RequestBuilder};
 use ring_api::client::{Route, http_client};
 use ring_api::tls::{self, System, TlsFailure, client_config};
 use ring_ca::pki::SecretKey;
 use ring_ca::webhook_secrets::open;
 use ring_controller::{Deliverer, DeliveryAttempt, DeliveryError};
 use ring_state::{State, Webhook};
-use ring_types::{Span, WebhookFormat, root_cause};
+use ring_types::{WebhookFormat, root_cause};
 use rustls::crypto::CryptoProvider;
 use serde_json::Value;
 use url::Url;
 
+use super::answer::judge;
 use super::payload::payload;
 use super::resolver::{self, GuardedResolver, Resolver};
 use super::signature::signature;
 use super::url_check::check_url;
 use super::{WebhookOptions, chat};
 
-/// Highest number of bytes that are read from a response, so that the connection can be reused. The content is dropped.
+/// Highest number of bytes that are read from a response, so that the connection can be reused.
 const MAX_ANSWER: usize = 4 << 10;
 
 /// Longest stored error message of an attempt, in characters.
 const MAX_ERROR: usize = 300;
+
+/// The names of two parameters of ntfy.
+const NTFY_TITLE: [&str; 3] = ["x-title", "title", "t"];
+const NTFY_PRIORITY: [&str; 4] = ["x-priority", "priority", "prio", "p"];
 
 /// Sends deliveries over HTTP.
 pub struct HttpDeliverer {
@@ -60,7 +64,7 @@ impl HttpDeliverer {
     /// [`DeliveryError`] when the monitor did not accept the request.
     pub async fn heartbeat(&self, state: &State, webhook: &Webhook) -> Result<(), DeliveryError> {
         let request = self.sealed_url(state, webhook).and_then(|url| Ok(self.client()?.get(url)));
-        self.send(request).await
+        self.send(request, WebhookFormat::Heartbeat).await
     }
 
     fn client(&self) -> Result<&Client, String> {
@@ -87,10 +91,18 @@ impl HttpDeliverer {
                 post(url, chat::discord(&chat::message(&events)))
             }
             WebhookFormat::Ntfy => {
-                let request = client.post(url()?).header(CONTENT_TYPE, "text/plain; charset=utf-8").header("X-Title", "ring");
-                request
-                    .header("X-Priority", if chat::is_urgent(&events) { "high" } else { "default" })
-                    .body(chat::message(&events))
+                let url = url()?;
+                let mut request = client.post(url.clone()).header(CONTENT_TYPE, "text/plain; charset=utf-8");
+                let priority = if chat::is_urgent(&events) { "high" } else { "default" };
+                // A header would override the parameter of the address.
+                for (header, value, parameters) in
+                    [("X-Title", "ring", &NTFY_TITLE[..]), ("X-Priority", priority, &NTFY_PRIORITY)]
+                {
+                    if !url.query_pairs().any(|(name, _)| parameters.contains(&&*name)) {
+                        request = request.header(header, value);
+                    }
+                }
+                request.body(chat::message(&events))
             }
         })
     }
@@ -111,23 +123,17 @@ impl HttpDeliverer {
             .body(body))
     }
 
-    async fn send(&self, request: Result<RequestBuilder, String>) -> Result<(), DeliveryError> {
+    async fn send(&self, request: Result<RequestBuilder, String>, format: WebhookFormat) -> Result<(), DeliveryError> {
         // The address can be a password, and errors are stored.
         let sent = async { request?.send().await.map_err(|error| self.explain_error(&error.without_url())) }.await;
         let mut response = sent.map_err(|reason| reason.chars().take(MAX_ERROR).collect::<String>())?;
-        let status = response.status();
-        let mut read = 0;
-        while read < MAX_ANSWER {
-            match response.chunk().await {
-                Ok(Some(chunk)) => read += chunk.len(),
-                Ok(None) | Err(_) => break,
-            }
+        let mut body = Vec::new();
+        while body.len() < MAX_ANSWER
+            && let Ok(Some(chunk)) = response.chunk().await
+        {
+            body.extend_from_slice(&chunk);
         }
-        match status {
-            _ if status.is_success() => Ok(()),
-            _ if status.is_redirection() => Err(format!("answered {status}: redirects are not followed").into()),
-            _ => Err(DeliveryError { reason: format!("answered {status}"), retry_after: requested_pause(&response) }),
-        }
+        judge(&response, &String::from_utf8_lossy(&body), format)
     }
 
     fn explain_error(&self, error: &reqwest::Error) -> String {
@@ -143,26 +149,8 @@ impl HttpDeliverer {
 #[async_trait]
 impl Deliverer for HttpDeliverer {
     async fn deliver(&self, attempt: DeliveryAttempt) -> Result<(), DeliveryError> {
-        self.send(self.request(&attempt)).await
+        self.send(self.request(&attempt), attempt.webhook.channel.format.unwrap_or_default()).await
     }
-}
-
-/// Returns the pause that an overloaded receiver asks for. The header contains seconds or a date.
-fn requested_pause(response: &Response) -> Option<Span> {
-    if !matches!(response.status(), StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) {
-        return None;
-    }
-    let text = response.headers().get(RETRY_AFTER)?.to_str().ok()?.trim();
-    retry_after(text, SystemTime::now())
-}
-
-fn retry_after(text: &str, now: SystemTime) -> Option<Span> {
-    if let Ok(seconds) = text.parse::<u64>() {
-        return Some(Span(seconds.saturating_mul(1000)));
-    }
-    let until = httpdate::parse_http_date(text).ok()?;
-    let left = until.duration_since(now).unwrap_or_default();
-    Some(Span(u64::try_from(left.as_millis()).unwrap_or(u64::MAX)))
 }
 
 /// The certificate authorities of this host and those in the configuration.
@@ -184,30 +172,5 @@ fn explain_untrusted(failure: &TlsFailure) -> String {
         TlsFailure::Expired => "its certificate has expired".to_owned(),
         TlsFailure::NotYet => "its certificate is not valid yet".to_owned(),
         other => other.to_string(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use super::*;
-
-    #[test]
-    fn retry_after_is_seconds_or_a_date() {
-        let now = SystemTime::UNIX_EPOCH + Duration::from_secs(784_111_777);
-        for (text, wanted) in [
-            ("0", Some(0)),
-            ("120", Some(120_000)),
-            ("18446744073709551615", Some(u64::MAX)),
-            ("Sun, 06 Nov 1994 08:50:37 GMT", Some(60_000)),
-            ("Sun, 06 Nov 1994 08:48:37 GMT", Some(0)),
-            ("-1", None),
-            ("1.5", None),
-            ("soon", None),
-            ("", None),
-        ] {
-            assert_eq!(retry_after(text, now), wanted.map(Span), "{text}");
-        }
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! The `controller` crate decides when to send and retry. Pending deliveries are part of the state.
 
+mod answer;
 mod blocked_addresses;
 mod chat;
 mod deliverer;

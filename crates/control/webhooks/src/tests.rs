@@ -13,9 +13,9 @@ use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use ring_ca::pki::SecretKey;
 use ring_ca::webhook_secrets::seal;
-use ring_controller::{Deliverer, DeliveryAttempt};
+use ring_controller::{Deliverer, DeliveryAttempt, DeliveryError};
 use ring_state::{Delivery, HookEvent, HookObject, State, Webhook};
-use ring_types::{ClusterId, EventFilter, HookKind, MemberId, Name, NodeId, Revision, Timestamp, WebhookId};
+use ring_types::{ClusterId, EventFilter, HookKind, MemberId, Name, NodeId, Revision, Timestamp, WebhookFormat, WebhookId};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use uuid::Uuid;
@@ -63,6 +63,10 @@ async fn receive(Shared(sender): Shared<mpsc::UnboundedSender<Seen>>, uri: Uri, 
         "/hang" => std::future::pending().await,
         "/redirect" => (StatusCode::FOUND, [(header::LOCATION, "/taken")]).into_response(),
         "/fail" => (StatusCode::INTERNAL_SERVER_ERROR, close, "a secret of the receiver").into_response(),
+        "/gone" => (StatusCode::GONE, close, "channel_is_archived").into_response(),
+        "/forum" => (StatusCode::BAD_REQUEST, close, r#"{"message": "needs a\nthread"}"#).into_response(),
+        "/password" => (StatusCode::BAD_REQUEST, close, r#"{"error": "no hook /password"}"#).into_response(),
+        "/unknown" => (StatusCode::OK, close, "OK (not found)").into_response(),
         "/long" => (StatusCode::OK, close, vec![b'x'; 1 << 20]).into_response(),
         _ => (StatusCode::NO_CONTENT, close).into_response(),
     }
@@ -143,6 +147,14 @@ impl Sender {
             merged: Vec::new(),
             state: State::default(),
         }
+    }
+
+    async fn send_as(&self, format: WebhookFormat, url: &str) -> Result<(), DeliveryError> {
+        let attempt = self.attempt(url);
+        let (key, sealed) = seal(&self.key, &State::default(), attempt.webhook.id, url).unwrap();
+        let channel = ring_state::Channel { format: Some(format), namespaces: Vec::new() };
+        let webhook = Arc::new(Webhook { key, sealed, channel, ..Webhook::clone(&attempt.webhook) });
+        self.deliverer.deliver(DeliveryAttempt { webhook, ..attempt }).await
     }
 
     async fn send(&self, url: &str) -> Result<(), String> {
@@ -253,4 +265,31 @@ async fn another_key_opens_no_secret_and_nothing_is_sent() {
     let attempt = stranger.attempt(&format!("http://{}/taken", receiver.address));
     assert!(sender.deliverer.deliver(attempt).await.is_err_and(|failed| failed.reason.contains("cannot decrypt")));
     assert_eq!(receiver.arrived().len(), 0);
+}
+
+#[tokio::test]
+async fn the_refusal_of_a_chat_or_a_monitor_has_its_cause() {
+    let (receiver, sender) = (Receiver::new().await, Sender::new(true, fake_resolver(&[&["127.0.0.1"]])));
+    for (format, path, reason, is_final) in [
+        (WebhookFormat::Slack, "gone", "answered 410 Gone (channel_is_archived)", true),
+        (WebhookFormat::Discord, "forum", "answered 400 Bad Request (needs a thread)", false),
+        (WebhookFormat::Ntfy, "password", "answered 400 Bad Request", false),
+        (WebhookFormat::Slack, "fail", "answered 500 Internal Server Error", false),
+        (WebhookFormat::Heartbeat, "unknown", "answered that it has no such check", false),
+    ] {
+        let failed = sender.send_as(format, &format!("http://{}/{path}", receiver.address)).await.unwrap_err();
+        assert_eq!((failed.reason.as_str(), failed.is_final), (reason, is_final));
+    }
+    let failed = sender.deliverer.deliver(sender.attempt(&format!("http://{}/gone", receiver.address))).await.unwrap_err();
+    assert_eq!((failed.reason.as_str(), failed.is_final), ("answered 410 Gone", false));
+}
+
+#[tokio::test]
+async fn the_address_of_ntfy_can_set_title_and_priority() {
+    let (mut receiver, sender) = (Receiver::new().await, Sender::new(true, fake_resolver(&[&["127.0.0.1"]])));
+    for (query, expected) in [("", [true, true]), ("?p=5", [true, false]), ("?priority=5&title=prod", [false, false])] {
+        sender.send_as(WebhookFormat::Ntfy, &format!("http://{}/topic{query}", receiver.address)).await.unwrap();
+        let headers = receiver.arrived().remove(0).headers;
+        assert_eq!(["x-title", "x-priority"].map(|name| headers.contains_key(name)), expected, "{query}");
+    }
 }

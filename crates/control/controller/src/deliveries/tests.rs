@@ -73,7 +73,7 @@ impl Deliverer for Receivers {
             Behaviour::Panics if tries == 0 => panic!("simulated panic"),
             Behaviour::Panics => Ok(()),
             Behaviour::AsksForPause(after, times) if tries < times => {
-                Err(DeliveryError { reason: "answered 429".to_owned(), retry_after: Some(after) })
+                Err(DeliveryError { reason: "answered 429".to_owned(), retry_after: Some(after), is_final: false })
             }
             Behaviour::AsksForPause(..) => Ok(()),
             Behaviour::Fails | Behaviour::Recovers(_) => Err("answered 500".to_owned().into()),
