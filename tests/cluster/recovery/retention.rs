@@ -128,7 +128,6 @@ fn a_script_that_hides_the_failure_of_its_dump_displaces_no_backup() {
             "(pg_dump: error: no database)",
         ),
         (WHOLE, "less than a tenth of the size"),
-        ("(seq 10; echo cut >&2; exit 1) | base64", "less than half the size"),
         ("(echo refused >&2; exit 1) 2>&1 | gzip", "less than a tenth of the size"),
     ] {
         let error = back_up(text).error().unwrap().split_whitespace().collect::<Vec<_>>().join(" ");

@@ -83,8 +83,8 @@ pub struct BackupPolicy {
 
 impl BackupPolicy {
     /// The warning for a dump with the tag [`StoredBackup::UNVERIFIED`].
-    pub const UNVERIFIED_DUMP: &str = "ring cannot tell whether the dump is complete, because its script can hide a failure; let \
-        the script stop at each error (`set -eo pipefail`), and end it with `echo dump complete >&2`";
+    pub const UNVERIFIED_DUMP: &str = "ring cannot tell whether the dump is complete, so it deletes no older one; use `mode: pause`, \
+        or a script that checks its result, stops at each error (`set -eo pipefail`), and ends with `echo dump complete >&2`";
     /// The default of `max_pause`.
     pub const MAX_PAUSE: Span = Span::seconds(30);
     /// The default of `max_pause` for a dump.

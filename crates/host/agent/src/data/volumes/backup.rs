@@ -54,22 +54,19 @@ pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), re
     tags.extend(is_unverified.then(|| StoredBackup::UNVERIFIED.to_owned()));
     if let Some(dump::Doubt { complaint, .. }) = doubt
         && let Some(last) = last_trusted_dump(&repository, content)?
+        && last.bytes / 10 > draft.bytes()
     {
-        // A message of the command is a second sign of a failure.
-        let (divisor, part) = if complaint.is_empty() { (10, "a tenth of") } else { (2, "half") };
-        if last.bytes / divisor > draft.bytes() {
-            // The doubt can be wrong, so the dump stays. It must not displace the larger one.
-            tags.push(StoredBackup::DOUBTFUL.to_owned());
-            let small = repository.commit(draft, &tags)?;
-            return Err(format!(
-                "dump {:.8} has less than {part} the size of {:.8}{complaint}: check backup.command; if the data has shrunk, \
+        // The doubt can be wrong, so the dump stays. It must not displace the larger one.
+        tags.push(StoredBackup::DOUBTFUL.to_owned());
+        let small = repository.commit(draft, &tags)?;
+        return Err(format!(
+            "dump {:.8} has less than a tenth of the size of {:.8}{complaint}: check backup.command; if the data has shrunk, \
                  {} for one backup",
-                small.id,
-                last.id,
-                dump::how_to_confirm()
-            )
-            .into());
-        }
+            small.id,
+            last.id,
+            dump::how_to_confirm()
+        )
+        .into());
     }
     job.note(&VolumeNote::Backup(stored(&repository.commit(draft, &tags)?)))?;
     // The leader confirms only a backup that no user has cancelled, perhaps to save an older one.
@@ -97,13 +94,20 @@ fn forget_expired(
         Some(BackupOrigin::Default) => backup.origin() == origin,
         Some(BackupOrigin::Manual) => false,
     };
-    let group = |backup: &ring_restic::Backup| {
-        Some(stored(backup))
-            .filter(|backup| backup.content() == content && may_expire(backup))
-            .map(|backup| (backup.tag::<String>("mode"), backup.is_doubtful()))
-    };
-    repository.forget(|all| Keep { last, hourly, daily, weekly, monthly }.expired(all, group))?;
+    let counts = |backup: &StoredBackup| backup.content() == content && may_expire(backup);
+    repository.forget(|all| expired(all, Keep { last, hourly, daily, weekly, monthly }, counts))?;
     Ok(())
+}
+
+/// `all` starts with the oldest backup. Those that `counts` rejects stay.
+fn expired(all: &[ring_restic::Backup], keep: Keep, counts: impl Fn(&StoredBackup) -> bool) -> Vec<String> {
+    let is_unsure = |backup: &StoredBackup| backup.is_doubtful() || backup.is_unverified();
+    let own = |backup: &ring_restic::Backup| Some(stored(backup)).filter(&counts);
+    let mut expired = keep.expired(all, |backup| own(backup).filter(|one| !is_unsure(one)).map(|one| one.tag::<String>("mode")));
+    // Any of these dumps can be the last good one. They count for no number, and end only with a newer backup that does.
+    let newest = all.iter().rposition(|backup| expired.contains(&backup.id)).unwrap_or_default();
+    expired.extend(all[..newest].iter().filter_map(own).filter(is_unsure).map(|one| one.id));
+    expired
 }
 
 fn last_trusted_dump(repository: &Repository, content: Option<VolumeId>) -> Result<Option<StoredBackup>> {
@@ -160,4 +164,25 @@ fn target(place: &BackupRepository) -> Result<Target> {
 
 fn stored(backup: &ring_restic::Backup) -> StoredBackup {
     StoredBackup { id: backup.id.clone(), time: Timestamp(backup.time_ms), bytes: backup.bytes, tags: backup.tags.clone() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_verified_backup_displaces_others() {
+        // Each letter is a dump: verified, unverified or doubtful.
+        for (kinds, gone) in [("uuu", ""), ("vudu", ""), ("udv", ""), ("vuv", "0"), ("udvuv", "201")] {
+            let backup = |(kind, time_ms): (char, i64)| {
+                let doubt =
+                    [('u', StoredBackup::UNVERIFIED), ('d', StoredBackup::DOUBTFUL)].into_iter().find(|one| one.0 == kind);
+                let tags = doubt.map(|one| one.1).into_iter().chain(["mode=dump"]).map(str::to_owned).collect();
+                ring_restic::Backup { id: time_ms.to_string(), time_ms, bytes: 1, files: 1, added: 1, tags }
+            };
+            let all: Vec<_> = kinds.chars().zip(0..).map(backup).collect();
+            let keep = Keep { last: 1, hourly: 0, daily: 0, weekly: 0, monthly: 0 };
+            assert_eq!(expired(&all, keep, |_| true).concat(), gone, "{kinds}");
+        }
+    }
 }

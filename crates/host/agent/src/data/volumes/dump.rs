@@ -175,8 +175,9 @@ fn error_of_client(errors: &[u8], spec: &Specification) -> Option<String> {
 /// Warnings and progress messages of database clients lack these words.
 fn reports_error(line: &str) -> bool {
     let line = line.to_ascii_lowercase();
-    // `mysqldump` reports an error and continues if its user may not read the tablespaces.
-    !line.contains("trying to dump tablespaces") && ["error:", "fatal:", "failed:"].iter().any(|word| line.contains(word))
+    // `mysqldump` reports an error and continues if its user may not read these settings of the server.
+    let is_optional = ["tablespaces", "masking policies"].iter().any(|part| line.contains(&format!("trying to dump {part}")));
+    !is_optional && ["error:", "fatal:", "failed:"].iter().any(|word| line.contains(word))
 }
 
 /// The first error, or else the last line.
@@ -211,6 +212,12 @@ mod tests {
         );
         let shown = main_message(br#"exec: "cat second-value": no first-value"#, &spec);
         assert_eq!(shown, r#" (exec: "cat (not shown)": no (not shown))"#);
+    }
+
+    #[test]
+    fn missing_rights_for_the_server_do_not_fail_the_dump_of_a_database() {
+        let denied = |part| reports_error(&format!("mysqldump: Error: 'denied' when trying to dump {part}"));
+        assert_eq!(["tablespaces", "masking policies", "table"].map(denied), [false, false, true]);
     }
 
     #[test]

@@ -6,20 +6,10 @@ pub(super) const CONFIRMATION: &str = "dump complete";
 /// An engine closes the output soon after the shell has ended, although a background process still writes.
 const FINAL_WAIT: &str = "trap wait EXIT; ";
 
-/// The exit code of these programs is their result. Any other can be a script.
-const TRUE_PROGRAMS: [&str; 11] = [
-    "pg_dump",
-    "pg_dumpall",
-    "pg_basebackup",
-    "mysqldump",
-    "mariadb-dump",
-    "mongodump",
-    "redis-cli",
-    "valkey-cli",
-    "sqlite3",
-    "tar",
-    "cd",
-];
+/// The exit code of these programs is their result. Any other can be a script, or exit with 0 after an error, as `redis-cli` and
+/// `sqlite3` do.
+const TRUE_PROGRAMS: [&str; 8] =
+    ["pg_dump", "pg_dumpall", "pg_basebackup", "mysqldump", "mariadb-dump", "mongodump", "tar", "cd"];
 
 fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
@@ -94,7 +84,15 @@ mod tests {
         for script in ["PGPASSWORD=$P exec pg_dump \\\n shop | gzip\n", "cd /data && tar -c . 2>&2"] {
             assert!(!hides(&["sh", "-c", script], false), "{script}");
         }
-        for script in ["tar -c a b; rm lock", "pg_dump || true", "pg_dump a\npg_dump b", "pg_dump &", "./dump >f && tar -c f"] {
+        for script in [
+            "tar -c a b; rm lock",
+            "pg_dump || true",
+            "pg_dump a\npg_dump b",
+            "pg_dump &",
+            "./dump >f && tar -c f",
+            "redis-cli save && tar -c .",
+            "sqlite3 db .dump",
+        ] {
             assert!(hides(&["sh", "-c", script], false), "{script}");
         }
         assert!(hides(&["sh", "-c", "mongodump --archive | gzip"], true) && !hides(&["sh", "-c", "mongodump --archive"], true));
