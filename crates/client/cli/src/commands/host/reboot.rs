@@ -31,7 +31,11 @@ const PENDING_FILE: &str = "/run/ring-reboot-pending";
 const REFUSAL_FILE: &str = "/run/ring-reboot-refusal";
 /// systemd ends a whole shutdown after 30 minutes.
 const LONGEST_MOVE: Span = Span::seconds(20 * 60);
-const PAUSE: Duration = Duration::from_millis(500);
+const WATCH_PAUSE: Duration = Duration::from_secs(1);
+/// By then, systemd has refused the reboot or begun it.
+const FIRST_PAUSE: Duration = Duration::from_secs(2);
+/// `ufw limit ssh` rejects an address from its sixth connection in 30 seconds, and counts the rejected ones too.
+const CONNECTION_PAUSE: Duration = Duration::from_secs(8);
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("selection").required(true).args(["hosts", "all"]))]
@@ -275,8 +279,9 @@ impl Step<'_> {
         host.ssh.run("cannot start the reboot", &script).await?;
         connected.0.remove(&self.roles.name);
         let (deadline, mut details) = (Instant::now() + moves.duration() + self.args.timeout.duration(), Vec::new());
+        let mut pause = FIRST_PAUSE;
         while Instant::now() < deadline {
-            sleep(PAUSE).await;
+            sleep(std::mem::replace(&mut pause, CONNECTION_PAUSE)).await;
             let attempt = async {
                 let ssh = Ssh::connect(&self.run.access, &destination).await?;
                 let facts = Facts::read(&ssh).await?;
@@ -304,7 +309,7 @@ impl Step<'_> {
     /// Collects the workers without a ready instance. Never returns.
     async fn watch(&self, baseline: &Baseline, down: &RefCell<BTreeSet<String>>) {
         loop {
-            sleep(PAUSE * 2).await;
+            sleep(WATCH_PAUSE).await;
             let counts = ready_counts(&deployments(self.client, Kind::Worker, None).await.unwrap_or_default());
             let is_down = |name: &&String| counts.get(*name).is_some_and(|(ready, desired)| *ready == 0 && *desired > 0);
             down.borrow_mut().extend(baseline.workers.keys().filter(is_down).cloned());
