@@ -17,12 +17,13 @@ macro_rules! unit_file {
 }
 
 /// The files below the prefix, as in the archive of a release, with their modes.
-const FILES: [(&str, &[u8], u32); 6] = [
+const FILES: [(&str, &[u8], u32); 7] = [
     ("lib/systemd/system/ring-server.service", unit_file!("ring-server.service"), 0o644),
     ("lib/systemd/system/ring-agent.service", unit_file!("ring-agent.service"), 0o644),
     ("lib/systemd/system/ring-snapshot.service", unit_file!("ring-snapshot.service"), 0o644),
     ("lib/systemd/system/ring-snapshot.timer", unit_file!("ring-snapshot.timer"), 0o644),
     ("lib/systemd/system/system.slice.d/50-ring.conf", unit_file!("system-slice.conf"), 0o644),
+    ("lib/systemd/system/machine.slice.d/50-ring.conf", unit_file!("system-slice.conf"), 0o644),
     ("sbin/ring-snapshot", unit_file!("ring-snapshot"), 0o755),
 ];
 /// The starts of the SHA-256 sums of the released units. The manual has told users to copy them to `/etc`, where they hide new ones.
