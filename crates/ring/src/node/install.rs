@@ -199,11 +199,19 @@ fn install_docker() -> Result<()> {
         has nft || set -- nftables
         has docker || has podman || set -- "$@" docker.io
         [ "$#" -gt 0 ] || exit 0
-        # Automatic upgrades hold the locks for minutes after the first boot. apt can wait only for that of dpkg.
-        for attempt in $(seq 60); do output=$(apt-get update -q 2>&1) && break; case $output in *lock*) sleep 5 ;; *) break ;; esac; done
+        # Automatic upgrades hold the locks for minutes after the first boot. apt itself can wait only for that of dpkg.
+        run_apt() {
+            for attempt in $(seq 180); do
+                output=$(apt-get -q "$@" 2>&1) && return
+                case $output in *'Could not get lock'*) sleep 5 ;; *) break ;; esac
+            done
+            printf '%s\n' "$output" >&2
+            return 1
+        }
+        run_apt update 2>/dev/null
         # Debian 13 has the command `docker` in a package of its own, and containers need the parser of AppArmor.
         case $* in *docker.io) for name in docker-cli apparmor; do ! apt-cache show $name 2>/dev/null | grep -q ^Version || set -- "$@" $name; done ;; esac
-        apt-get install -y -q --no-install-recommends -o DPkg::Lock::Timeout=900 "$@" || exit
+        run_apt install -y --no-install-recommends "$@" || exit
         case $* in *docker.io*) systemctl enable --now docker ;; esac"#;
     let mut command = Command::new("sh");
     command.args(["-c", SCRIPT]).envs([("DEBIAN_FRONTEND", "noninteractive"), ("NEEDRESTART_SUSPEND", "1"), ("LC_ALL", "C")]);
