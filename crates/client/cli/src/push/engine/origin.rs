@@ -1,5 +1,6 @@
 //! Decides whether the nodes can pull a local image, or need it from this host.
 
+use std::slice::from_ref;
 use std::time::Duration;
 
 use ring_types::image::without_tag;
@@ -46,8 +47,8 @@ impl Engine {
         for (_, digest) in if own.is_empty() { others } else { own } {
             // Unlike a request of this process, a pull uses the mirrors and logins of the engine. It moves no tag, and needs no layer.
             let exact = format!("{repository}@{digest}");
-            origin = match tokio::time::timeout(REGISTRY_TIMEOUT, self.run(&["pull", "--quiet", "--", &exact])).await {
-                Ok(Ok(_)) => return Origin::Registry,
+            origin = match tokio::time::timeout(REGISTRY_TIMEOUT, self.pull_for(&exact, from_ref(&image.platform))).await {
+                Ok(Ok(())) => return Origin::Registry,
                 Ok(Err(Error::Engine { reason, .. })) if MISSING.iter().any(|text| reason.contains(text)) => Origin::Unpublished,
                 Ok(Err(Error::Engine { reason, .. })) => return Origin::Unknown(reason),
                 Ok(Err(error)) => return Origin::Unknown(error.to_string()),

@@ -60,9 +60,16 @@ impl Engine {
         &self.platform
     }
 
-    /// Pulls an image, and returns its digests in registries.
-    pub async fn pull(&self, image: &str) -> Result<Vec<String>> {
-        self.run(&["pull", "--quiet", "--", image]).await?;
+    /// The registry may have an image only for the `platforms` of the nodes, and not for that of this engine.
+    pub(super) async fn pull_for(&self, image: &str, platforms: &[String]) -> Result<()> {
+        let other = platforms.first().filter(|_| !platforms.contains(&self.platform));
+        let platform = other.into_iter().flat_map(|platform| ["--platform", platform]);
+        self.run(&["pull", "--quiet"].into_iter().chain(platform).chain(["--", image]).collect::<Vec<_>>()).await.map(drop)
+    }
+
+    /// Pulls an image for one of the `platforms`, and returns its digests in registries.
+    pub async fn pull(&self, image: &str, platforms: &[String]) -> Result<Vec<String>> {
+        self.pull_for(image, platforms).await?;
         let found: Value = serde_json::from_slice(&self.run(&["image", "inspect", "--", image]).await?).unwrap_or_default();
         let references = found[0]["RepoDigests"].as_array().into_iter().flatten();
         Ok(references.filter_map(|reference| Some(reference.as_str()?.split_once('@')?.1.to_owned())).collect())

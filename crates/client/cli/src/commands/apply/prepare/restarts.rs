@@ -45,7 +45,7 @@ pub(super) async fn named_or_moved(loaded: &LoadedManifest, deployed: &Deployed)
         let cause = if has_exited && project.named.contains(&current.name) {
             Some("it has exited, and the command names it".to_owned())
         } else {
-            moved_tag(spec, current).await
+            moved_tag(spec, current, &deployed.platforms).await
         };
         if let Some(cause) = cause {
             print_note(&format!("{name} starts again, because {cause}"));
@@ -56,12 +56,12 @@ pub(super) async fn named_or_moved(loaded: &LoadedManifest, deployed: &Deployed)
 }
 
 /// For `pull_policy: always`. Nodes resolve a tag only for a new version, so an unknown digest counts as another one.
-async fn moved_tag(spec: &Specification, current: &Deployment) -> Option<String> {
+async fn moved_tag(spec: &Specification, current: &Deployment, platforms: &[String]) -> Option<String> {
     let image = &spec.image;
     let pulls = spec.config.image_pull_policy == PullPolicy::Always && has_tag(image) && *image == current.image;
     let deployed = current.image_digest.as_ref().filter(|_| pulls)?;
     print_note(&format!("pulling {image}, to compare it with the deployed image"));
-    match async { Engine::detect().await?.pull(image).await }.await {
+    match async { Engine::detect().await?.pull(image, platforms).await }.await {
         Ok(digests) if digests.iter().any(|digest| deployed.ends_with(digest)) => None,
         Ok(_) => Some(format!("the registry has another image for {image}")),
         Err(error) => Some(format!("only its node can check {image}: {error}")),
