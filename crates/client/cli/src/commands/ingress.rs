@@ -8,7 +8,7 @@ use clap::Subcommand;
 use ring_api::client::Client;
 
 use self::role::{NO_INGRESS_NODE, problems};
-pub(super) use self::role::{enable_role, missing_role};
+pub(super) use self::role::{dns_step, enable_role, missing_role};
 use crate::error::CliError;
 use crate::format::OutputArgs;
 use crate::output::{Reply, stdout_info};

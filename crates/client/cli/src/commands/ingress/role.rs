@@ -84,13 +84,15 @@ fn next_steps(node: &IngressNode) -> Vec<String> {
     }
     let bound = node.listening.iter().map(SocketAddr::ip).find(|ip| !ip.is_unspecified());
     let address = bound.map_or_else(|| node.address.clone(), |ip| ip.to_string());
-    let public = if address.parse().is_ok_and(is_private) { " (for the internet: to its public address)" } else { "" };
     let ports: BTreeSet<_> = node.listening.iter().map(SocketAddr::port).collect();
     let ports: Vec<_> = ports.iter().map(ToString::to_string).collect();
-    vec![
-        format!("node {name}: point your DNS records to {address}{public}"),
-        format!("node {name}: open the TCP ports {} in its firewall", ports.join(", ")),
-    ]
+    vec![dns_step(name, &address), format!("node {name}: open the TCP ports {} in its firewall", ports.join(", "))]
+}
+
+/// At many providers, no interface of a server has its public address.
+pub(in crate::commands) fn dns_step(node: &str, address: &str) -> String {
+    let public = if address.parse().is_ok_and(is_private) { " (for the internet: to its public address)" } else { "" };
+    format!("node {node}: point your DNS records to {address}{public}")
 }
 
 fn is_private(address: IpAddr) -> bool {

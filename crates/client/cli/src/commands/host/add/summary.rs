@@ -130,7 +130,7 @@ fn next_steps(setup: &Setup<'_>, fleet: &Fleet, own: &[Node]) -> Vec<String> {
         lines.extend(
             own.iter()
                 .filter(|node| node.ingress)
-                .map(|node| format!("node {}: point your DNS records to {}", node.name, node.address)),
+                .map(|node| crate::commands::ingress::dns_step(node.name.as_str(), &node.address)),
         );
         lines.push("workers with volumes wait for their data; next: ring volume restore --lost".to_owned());
     }
