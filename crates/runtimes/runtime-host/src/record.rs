@@ -1,12 +1,15 @@
 //! Reads and atomically writes record files.
 
 use std::fs::{self};
-use std::io::{self, ErrorKind};
-use std::path::Path;
+use std::io::{self, ErrorKind, Write as _};
+use std::path::{Path, PathBuf};
 
-use ring_support::files::{NewFile, with_path};
+use ring_support::files::{NewFile, sync_parent, with_path};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+
+/// One block of a file system.
+const RESERVED_BYTES: usize = 4096;
 
 /// Reads a record. None when the file does not exist.
 ///
@@ -57,6 +60,34 @@ pub fn write_new(path: &Path, record: &impl Serialize) -> io::Result<bool> {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(false),
         Err(error) => Err(with_path(path, &error)),
     }
+}
+
+/// Takes the room for a record now, so that [`write_reserved`] works on a full disk.
+///
+/// # Errors
+/// File system errors. The message contains the path.
+pub fn reserve(path: &Path) -> io::Result<()> {
+    fs::write(reserved(path), [b' '; RESERVED_BYTES]).map_err(|error| with_path(path, &error))
+}
+
+/// Like [`write`], for a record with one writer. It uses the room of [`reserve`] if there is one.
+///
+/// # Errors
+/// File system errors. The message contains the path.
+pub fn write_reserved(path: &Path, record: &impl Serialize) -> io::Result<()> {
+    let (room, mut text) = (reserved(path), serde_json::to_vec(record)?);
+    // The spaces also replace the rest of an earlier attempt.
+    text.resize(text.len().max(RESERVED_BYTES), b' ');
+    let store = || {
+        let mut file = fs::OpenOptions::new().write(true).create(true).truncate(false).open(&room)?;
+        file.write_all(&text).and_then(|()| file.sync_all())?;
+        fs::rename(&room, path).and_then(|()| sync_parent(path))
+    };
+    store().map_err(|error| with_path(path, &error))
+}
+
+fn reserved(path: &Path) -> PathBuf {
+    path.with_extension("reserved")
 }
 
 fn stage(path: &Path, record: &impl Serialize) -> io::Result<NewFile> {

@@ -111,7 +111,7 @@ impl Runtime for ProcessRuntime {
     async fn probe(&self) -> RuntimeReport {
         let mounts = mounts::obstacle().map_or_default(|reason| format!(", no mounts ({reason})"));
         let version = format!("built-in, {}{mounts}", self.shared.cgroups.describe());
-        let writable = self.shared.blocking(|shared| tempfile_in(&shared.config.root)).await;
+        let writable = self.shared.blocking(|shared| check_writable(&shared.config.root)).await;
         RuntimeReport { kind: RuntimeKind::Process, version, problem: writable.err().map(|error| error.message) }
     }
 
@@ -374,7 +374,8 @@ fn clean_up(root: &std::path::Path) -> io::Result<()> {
     Ok(())
 }
 
-fn tempfile_in(root: &std::path::Path) -> io::Result<()> {
+/// A full disk only prevents starts. As a problem of the runtime, it would make the cluster give up the running instances.
+fn check_writable(root: &std::path::Path) -> io::Result<()> {
     let path = root.join(".probe");
     fs::write(&path, b"ring")?;
     fs::remove_file(&path)

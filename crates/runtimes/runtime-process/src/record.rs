@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use ring_runtime::priority::Priority;
 use ring_runtime_host::proc::ProcessId;
-pub(crate) use ring_runtime_host::record::{read, write, write_new};
+pub(crate) use ring_runtime_host::record::{read, reserve, write, write_new, write_reserved};
 use ring_types::{Cpu, DeploymentId, ExitOutcome, Generation, Memory, Timestamp};
 use serde::{Deserialize, Serialize};
 

@@ -84,6 +84,9 @@ async fn supervise(dir: &InstanceDir, order: StartOrder) -> io::Result<()> {
     let mut logs = LogWriter::open(&dir.logs())?;
     execute::enter_working_dir(&order.record, &dir.work())?;
     let cgroup = make_cgroup(dir, &order, &mut logs)?;
+    if !dir.starting().exists() {
+        record::reserve(&dir.exit())?;
+    }
     if !record::write_new(&dir.starting(), &this_supervisor()?)? {
         answer(&ShimAnswer::Already);
         return Ok(());
@@ -170,7 +173,7 @@ fn outcome(status: Option<WaitStatus>, oom_killed: bool) -> ExitOutcome {
 
 /// Retries until the exit status is on disk. Replaces an unknown exit that an agent may have recorded.
 async fn write_exit(dir: &InstanceDir, exit: &Exit) {
-    while record::write(&dir.exit(), exit).is_err() && dir.path().exists() {
+    while record::write_reserved(&dir.exit(), exit).is_err() && dir.path().exists() {
         tokio::time::sleep(RETRY).await;
     }
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use ring_guest::{Mount, Network};
 use ring_runtime::Workload;
 use ring_runtime_host::proc::ProcessId;
-pub(crate) use ring_runtime_host::record::{read, read_volatile, write, write_new, write_volatile};
+pub(crate) use ring_runtime_host::record::{read, read_volatile, reserve, write, write_new, write_reserved, write_volatile};
 use ring_types::{DeploymentId, ExitOutcome, Generation, ImageConfig, Memory, Specification, Timestamp, VolumeId};
 use serde::{Deserialize, Serialize};
 

@@ -125,6 +125,7 @@ fn create_files(dir: &InstanceDir, record: &InstanceRecord, link_volumes: impl F
         disk::copy(image, &dir.disk())?;
     }
     link_volumes()?;
+    record::reserve(&dir.exit())?;
     record::write(&dir.record(), record)?;
     sync_parent(dir.path())
 }

@@ -110,7 +110,7 @@ impl Machine {
         let started_at = self.started.as_ref().map(|started| started.at);
         let finished_at = at.map_or_else(ring_runtime::now, |at| self.clamp_time(at));
         let (path, exit) = (self.dir.exit(), ExitRecord { outcome, started_at, finished_at, detail });
-        self.persist(move || record::write(&path, &exit)).await;
+        self.persist(move || record::write_reserved(&path, &exit)).await;
         // This stage would confirm the start, whose caller needs the error with its obstacle.
         if !is_refused {
             self.set_stage(Stage::Ended);
