@@ -12,6 +12,7 @@ mod faults_agent;
 mod faults_docker;
 mod faults_leader;
 mod faults_quorum;
+mod full_disk;
 mod guides;
 mod health;
 mod hung_services;

@@ -42,7 +42,7 @@ message! {
         id, deployment, slot, attempt, node, claim, generation, goal, state, address, image_digest, created_at, started_at, exit,
         stop_cause, health, ready_at, running_since, moving, restarts, start_failures, hold, prepared, gpus, version,
         network_address, volumes, process_ended, stop_requested_at, obstacle, pull, interruption, host_suffix, memory_kills,
-        local_image, listener,
+        local_image, listener, lost_output,
     }
     Migration => Move { to, order, until, begun }
     Node => Node {

@@ -231,6 +231,8 @@ pub struct Instance {
     pub local_image: bool,
     /// See [`crate::InstanceReport::listener`].
     pub listener: Option<ring_types::Listener>,
+    /// See [`crate::InstanceReport::lost_output`].
+    pub lost_output: bool,
     /// The instance has the host name of its slot.
     pub host_suffix: Option<HostSuffix>,
     /// Index of the log entry that last changed the object.

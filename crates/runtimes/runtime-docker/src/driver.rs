@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::client::{FILES_TIMEOUT, error_message, status};
 use crate::config::DockerConfig;
 use crate::containers::{Containers, absent};
+use crate::full_disk::DiskWatch;
 use crate::prepare::{fetch_image, prepare};
 use crate::start::Starts;
 use crate::state::observed;
@@ -40,6 +41,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct DockerRuntime {
     containers: Arc<Containers>,
     starts: Arc<Starts>,
+    log_disk: DiskWatch,
 }
 
 impl fmt::Debug for DockerRuntime {
@@ -51,7 +53,7 @@ impl fmt::Debug for DockerRuntime {
 impl DockerRuntime {
     /// Creates a driver. The engine does not have to run yet.
     pub fn new(config: DockerConfig) -> Self {
-        Self { containers: Arc::new(Containers::new(config)), starts: Arc::default() }
+        Self { containers: Arc::new(Containers::new(config)), starts: Arc::default(), log_disk: DiskWatch::new() }
     }
 
     /// Such an engine has no data. One that has stopped since may have some.
@@ -98,6 +100,9 @@ impl Runtime for DockerRuntime {
             Ok(Err(error)) => (String::new(), Some(error.message)),
             Err(_) => (String::new(), Some(self.containers.client.timed_out().message)),
         };
+        if let Some(folder) = self.containers.probe_cache.directories().pop().filter(|_| self.containers.is_local()) {
+            self.log_disk.follow(folder);
+        }
         RuntimeReport { kind: self.kind(), version, problem }
     }
 
@@ -187,6 +192,10 @@ impl Runtime for DockerRuntime {
 
     fn memory_users(&self, instances: &[InstanceId]) -> Vec<MemoryUser> {
         process::memory_users(&self.containers, instances)
+    }
+
+    async fn has_lost_output(&self, _: InstanceId, started_at: ring_types::Timestamp) -> bool {
+        self.log_disk.was_full_since(started_at).await
     }
 
     async fn lacked_host_memory(&self, instance: InstanceId) -> bool {

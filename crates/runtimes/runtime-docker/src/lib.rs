@@ -38,6 +38,7 @@ mod exec;
 mod fit;
 mod folders;
 mod freeze;
+mod full_disk;
 mod health;
 mod http;
 mod image;

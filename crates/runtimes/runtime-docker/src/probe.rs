@@ -37,7 +37,7 @@ pub(crate) struct EngineFacts {
     pub(crate) processors: Option<i64>,
     /// Default log driver.
     pub(crate) log_driver: Option<String>,
-    /// Data directories. The first one has the images.
+    /// Data directories. The first one has the images, and the last one the logs.
     directories: Vec<PathBuf>,
 }
 

@@ -18,7 +18,7 @@ use ring_types::Timestamp;
 
 pub use follow::stream;
 pub use stored::StoredLines;
-pub use writer::{LineEnding, LineSplitter, LogWriter};
+pub use writer::{LineEnding, LineSplitter, LogWriter, has_lost_output};
 
 /// File size at which the next file starts.
 pub const FILE_BYTES: u64 = 10 * 1024 * 1024;

@@ -172,6 +172,11 @@ impl Runtime for ProcessRuntime {
         found.await.unwrap_or(false)
     }
 
+    async fn has_lost_output(&self, instance: InstanceId, _: ring_types::Timestamp) -> bool {
+        let logs = self.shared.dir(instance).logs();
+        self.shared.blocking(move |_| Ok(ring_runtime_host::logs::has_lost_output(&logs))).await.unwrap_or(true)
+    }
+
     async fn list(&self) -> Result<Vec<FoundInstance>, RuntimeError> {
         self.shared.blocking(list).await
     }
@@ -377,8 +382,10 @@ fn clean_up(root: &std::path::Path) -> io::Result<()> {
 /// A full disk only prevents starts. As a problem of the runtime, it would make the cluster give up the running instances.
 fn check_writable(root: &std::path::Path) -> io::Result<()> {
     let path = root.join(".probe");
-    fs::write(&path, b"ring")?;
-    fs::remove_file(&path)
+    match fs::File::create(&path) {
+        Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => Ok(()),
+        created => created.and_then(|_| fs::remove_file(&path)),
+    }
 }
 
 fn failure(error: io::Error) -> RuntimeError {

@@ -185,6 +185,11 @@ impl Runtime for VmRuntime {
         self.adopter.observe(instance).await.map(InstanceState::observed)
     }
 
+    async fn has_lost_output(&self, instance: InstanceId, _: ring_types::Timestamp) -> bool {
+        let logs = self.instances.dir(instance).logs();
+        blocking(move || Ok(ring_runtime_host::logs::has_lost_output(&logs))).await.unwrap_or(true)
+    }
+
     async fn list(&self) -> Result<Vec<FoundInstance>, RuntimeError> {
         let instances = Arc::clone(&self.instances);
         blocking(move || instances.list()).await

@@ -146,6 +146,12 @@ pub trait Runtime: Send + Sync + 'static {
         false
     }
 
+    /// Whether the log of an exited instance can lack output, because its disk was full.
+    async fn has_lost_output(&self, instance: InstanceId, started_at: Timestamp) -> bool {
+        let _ = (instance, started_at);
+        false
+    }
+
     /// Measures those of `instances` that run here and can grow. It blocks, and does not use the engine.
     fn memory_users(&self, instances: &[InstanceId]) -> Vec<MemoryUser> {
         let _ = instances;

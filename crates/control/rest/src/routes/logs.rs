@@ -140,6 +140,14 @@ fn expects_output(state: &State, instance: InstanceId) -> bool {
         .is_some_and(|i| i.started_at.is_some() && i.goal != Goal::Remove && i.state != InstanceState::Removed)
 }
 
+/// The gaps of those instances whose logs were written to a full disk.
+fn lost_output<'a>(state: &'a State, instances: impl Iterator<Item = &'a Instance>) -> impl Iterator<Item = model::LogGap> {
+    instances.filter(|instance| instance.lost_output).map(|instance| {
+        let (node, reason) = (LogOrigin::new(state, instance).node, "its disk was full during a part of the run".to_owned());
+        model::LogGap { instance: instance.id, node, reason, deleted: true }
+    })
+}
+
 impl LogOrigin {
     fn new(state: &State, instance: &Instance) -> Self {
         let (node, deployment) = (state.node(instance.node), state.deployment(instance.deployment));

@@ -325,6 +325,7 @@ pub(crate) fn instance() -> Instance {
         memory_kills: 0,
         local_image: false,
         listener: None,
+        lost_output: false,
         host_suffix: None,
     }
 }

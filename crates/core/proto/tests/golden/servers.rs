@@ -53,7 +53,7 @@ pub(crate) fn commands() -> [(&'static str, Command); 6] {
     ]
 }
 
-pub(crate) fn rows() -> [(&'static str, Row); 4] {
+pub(crate) fn rows() -> [(&'static str, Row); 5] {
     let drain = Some(Drain { since: AT, deadline: LATER, until_return: true, shutdown: true, keeps_cordon: true });
     let info = NodeInfo { max_instances: Some(110), ..object::node().info };
     let host_suffixes = [(1, HostSuffix(7))].into();
@@ -61,6 +61,7 @@ pub(crate) fn rows() -> [(&'static str, Row); 4] {
         ("node_shutdown", Row::Node(Arc::new(Node { drain, info, ..object::node() }))),
         ("deployment_with_host_names", Row::Deployment(Arc::new(Deployment { host_suffixes, ..object::deployment() }))),
         ("instance_with_host_name", Row::Instance(Arc::new(Instance { host_suffix: Some(HostSuffix(7)), ..object::instance() }))),
+        ("instance_with_lost_output", Row::Instance(Arc::new(Instance { lost_output: true, ..object::instance() }))),
         ("instance_with_local_image", Row::Instance(Arc::new(Instance { local_image: true, ..object::instance() }))),
     ]
 }

@@ -70,6 +70,7 @@ impl Tx<'_> {
         after.started_at = after.started_at.or(report.started_at);
         after.prepared |= report.prepared;
         after.local_image |= report.local_image;
+        after.lost_output |= report.lost_output;
         after.listener = report.listener.or(after.listener);
         after.memory_kills = after.memory_kills.max(report.memory_kills);
         after.pull = report.pull.map(Box::new);

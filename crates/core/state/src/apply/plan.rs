@@ -125,6 +125,7 @@ impl Tx<'_> {
             interruption: None,
             memory_kills: 0,
             local_image: false,
+            lost_output: false,
             listener: self.state.expected_listener(deployment),
             host_suffix: self.state.select_host_suffix(deployment, planned.slot, planned.hold),
         };

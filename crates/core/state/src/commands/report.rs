@@ -44,6 +44,8 @@ pub struct InstanceReport {
     pub lost_files: Option<String>,
     /// None until the instance listens. Only workers that are judged by their sockets have it.
     pub listener: Option<ring_types::Listener>,
+    /// The disk was full while this attempt of a job ran, so its log can lack output.
+    pub lost_output: bool,
 }
 
 impl InstanceReport {
@@ -70,6 +72,7 @@ impl InstanceReport {
             data_paths: DataPaths::new(),
             lost_files: None,
             listener: None,
+            lost_output: false,
         }
     }
 

@@ -140,6 +140,7 @@ mod tests {
             memory_kills: 0,
             local_image: false,
             listener: None,
+            lost_output: false,
             host_suffix: None,
         }
     }

@@ -90,6 +90,9 @@ pub struct Record {
     /// See [`ring_state::InstanceReport::lost_files`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_files: Option<String>,
+    /// See [`ring_state::InstanceReport::lost_output`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lost_output: bool,
 }
 
 impl Record {

@@ -10,6 +10,15 @@ use ring_types::Timestamp;
 
 use super::{FILE_BYTES, FILES, LINE_BYTES, numbers, path, write_line};
 
+/// An empty file beside the log. A loss renames it, which needs no room on the full disk.
+const WHOLE: &str = "whole";
+const CUT: &str = "cut";
+
+/// Whether a writer of this log has ever dropped output.
+pub fn has_lost_output(dir: &Path) -> bool {
+    dir.join(CUT).exists()
+}
+
 /// Appends to the newest file, and starts the next one when it is full.
 pub struct LogWriter {
     dir: PathBuf,
@@ -35,6 +44,9 @@ impl LogWriter {
         let number = numbers(dir).last().copied().unwrap_or(1);
         let file = create(dir, number)?;
         let written = file.metadata()?.len();
+        if !has_lost_output(dir) {
+            File::create(dir.join(WHOLE))?;
+        }
         Ok(Self { dir: dir.to_owned(), file, number, written, limit, lost: 0 })
     }
 
@@ -54,7 +66,14 @@ impl LogWriter {
             self.lost = 0;
         } else {
             self.lost += lines.len() as u64;
+            self.record_loss();
         }
+    }
+
+    /// See [`has_lost_output`].
+    pub fn record_loss(&self) {
+        // The second loss finds no file.
+        let _ = fs::rename(self.dir.join(WHOLE), self.dir.join(CUT));
     }
 
     fn loss_note(&self, at: Timestamp) -> Vec<u8> {
@@ -208,6 +227,20 @@ mod tests {
         let mut exact = vec![b'x'; LINE_BYTES];
         exact.push(b'\n');
         assert_eq!(lines.push(AT, &exact).split(|b| *b == b'\n').count(), 2);
+    }
+
+    #[test]
+    fn a_loss_outlasts_later_writes_and_the_writer() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut writer = LogWriter::open(dir.path()).unwrap();
+        writer.write(AT, b"7 o kept\n");
+        assert!(!has_lost_output(dir.path()));
+        let file = std::mem::replace(&mut writer.file, OpenOptions::new().write(true).open("/dev/full").unwrap());
+        writer.write(AT, b"7 o lost\n");
+        writer.file = file;
+        writer.write(AT, b"7 o kept\n");
+        drop((writer, LogWriter::open(dir.path()).unwrap()));
+        assert!(has_lost_output(dir.path()));
     }
 
     #[test]

@@ -79,6 +79,7 @@ impl Journal {
         let end = offset + bytes.len() as u64;
         let missing = offset.saturating_sub(self.next);
         if missing > 0 {
+            self.writer.record_loss();
             self.finish(now);
             self.add_note(now, &format!("{missing} bytes of output are missing"));
         }

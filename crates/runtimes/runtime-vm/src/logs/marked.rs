@@ -35,6 +35,10 @@ impl MarkedLog {
         self.offsets
     }
 
+    pub(crate) fn record_loss(&self) {
+        self.log.record_loss();
+    }
+
     /// Writes complete lines and their mark.
     pub(crate) fn write(&mut self, at: Timestamp, lines: &[u8], offsets: LogOffsets) {
         self.offsets = offsets;

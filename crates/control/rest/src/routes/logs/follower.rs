@@ -173,7 +173,14 @@ impl EventSource for LogFollower {
             let idle = self.readers.is_empty();
             let due = self.merge.due();
             if idle && self.is_finished() && self.events.is_empty() {
-                return StreamItem::End;
+                if self.followed.is_empty() {
+                    return StreamItem::End;
+                }
+                // A loss is known only with the exit status, which can arrive after the last line.
+                let (state, followed) = (self.app.store.local_state(), std::mem::take(&mut self.followed));
+                self.gaps
+                    .extend(super::lost_output(&state, followed.iter().filter_map(|id| state.instance(*id)).map(AsRef::as_ref)));
+                continue;
             }
             tokio::select! {
                 biased;

@@ -54,13 +54,14 @@ impl History {
     ) -> (Self, Vec<model::LogGap>) {
         let named = |i: &&Arc<Instance>| query.container.as_deref().is_none_or(|c| matches_instance(i, c));
         let ran = |i: &&Arc<Instance>| i.state >= InstanceState::Starting && i.state < InstanceState::Removed;
-        let instances = state.instances_of(id).filter(named).filter(ran);
+        let instances: Vec<_> = state.instances_of(id).filter(named).filter(ran).collect();
         let start = |i: &Arc<Instance>| seen.and_then(|seen| seen.start(i.id)).unwrap_or_default();
-        let open: Vec<_> = instances.map(|i| InstanceOutput::new(state, i, query, start(i))).collect();
+        let mut gaps: Vec<_> = super::lost_output(state, instances.iter().map(|i| &***i)).collect();
+        let open: Vec<_> = instances.into_iter().map(|i| InstanceOutput::new(state, i, query, start(i))).collect();
         let opened =
             futures::future::join_all(open.into_iter().map(|mut output| async move { (output.advance(app).await, output) }))
                 .await;
-        let (mut history, mut gaps) = (Self { app: app.clone(), outputs: Vec::new(), merge: Merge::default() }, Vec::new());
+        let mut history = Self { app: app.clone(), outputs: Vec::new(), merge: Merge::default() };
         for (first, output) in opened {
             match first {
                 Ok(Some(line)) => {

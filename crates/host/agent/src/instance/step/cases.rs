@@ -70,6 +70,7 @@ pub(crate) fn record(phase: Phase) -> Record {
         volumes: ring_runtime::AnonymousVolumes::new(),
         process: None,
         lost_files: None,
+        lost_output: false,
         obstacle: None,
         interruption: None,
         attached: false,

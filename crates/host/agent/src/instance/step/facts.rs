@@ -70,6 +70,8 @@ pub struct RunState {
     pub lost_files: Option<String>,
     /// How the host has caused the observed exit.
     pub interruption: Option<Interruption>,
+    /// See [`InstanceReport::lost_output`].
+    pub lost_output: bool,
     /// The progress of a shutdown of the host.
     pub shutdown: Shutdown,
     /// A queued report contains the volumes.
@@ -309,6 +311,7 @@ impl InstanceFacts<'_> {
             volumes: AnonymousVolumes::new(),
             process: None,
             lost_files: None,
+            lost_output: false,
             interruption: None,
         }
     }
@@ -357,6 +360,7 @@ impl InstanceFacts<'_> {
                 let is_cut = record.attached && self.run_state.client == Client::None;
                 record.interruption =
                     record.interruption.or(self.run_state.interruption).or(is_cut.then_some(Interruption::ClientLost));
+                record.lost_output = self.run_state.lost_output;
                 self.record_exit(record, outcome.clone(), *finished_at)
             }
             Observed::Absent | Observed::Created => Step::Inspect,
@@ -468,6 +472,7 @@ impl InstanceFacts<'_> {
             memory_kills: self.run_state.memory_kills,
             lost_files: record.lost_files.clone(),
             listener: self.run_state.listener,
+            lost_output: record.lost_output,
             ..InstanceReport::new(self.instance, state)
         }))
     }

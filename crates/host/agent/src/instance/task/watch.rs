@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ring_runtime::{Observed, RuntimeError, RuntimeErrorKind};
+use ring_runtime::{Observed, Runtime, RuntimeError, RuntimeErrorKind};
 use ring_types::{ExitOutcome, Goal, Listener, UnknownExit};
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -33,6 +33,7 @@ impl InstanceTask {
         };
         self.detect_revival(&mut observed);
         self.detect_interruption(&*runtime, &mut observed).await;
+        self.detect_lost_output(&*runtime, &observed).await;
         let record = self.record.as_ref();
         // An instance with a reported exit may have a successor, whose volumes count for the slot.
         let is_current = record.is_none_or(|record| record.phase < Phase::Exited) && self.desired != Desired::Unassigned;
@@ -56,6 +57,14 @@ impl InstanceTask {
             self.asked_process = true;
         }
         Ok(observed)
+    }
+
+    /// The output of a job is a part of its result. That of an attached one goes to its client, and not through the log.
+    async fn detect_lost_output(&mut self, runtime: &dyn Runtime, observed: &Observed) {
+        let Observed::Exited { started_at: Some(started_at), .. } = observed else { return };
+        if self.is_job() && self.record.as_ref().is_none_or(|record| record.phase < Phase::Exited && !record.attached) {
+            self.run_state.lost_output = self.while_reporting(runtime.has_lost_output(self.instance, *started_at)).await;
+        }
     }
 
     /// Recognises `docker restart`. The agent stops that second run, so its exit is no result of the program.

@@ -37,7 +37,20 @@ impl IndexReader {
                 self.move_to(instance.attempt);
             }
             self.read_to_end(&instance).await;
+            self.report_lost_output(&instance).await;
             self.move_to(instance.attempt + 1);
+        }
+    }
+
+    /// A loss is known only with the exit status, which can arrive after the last line.
+    async fn report_lost_output(&self, instance: &Instance) {
+        let mut changes = self.app.notifier.subscribe([Topic::Instance(instance.id)]);
+        let is_live = || self.app.store.local_state().instance(instance.id).is_some_and(|one| one.state.is_live());
+        while self.query.follow && is_live() && changes.next().await.is_some() {}
+        let state = self.app.store.local_state();
+        let gap = crate::routes::logs::lost_output(&state, state.instance(instance.id).map(AsRef::as_ref).into_iter()).next();
+        if let Some(gap) = gap {
+            let _ = self.to.send(IndexEvent::Gap(gap)).await;
         }
     }
 

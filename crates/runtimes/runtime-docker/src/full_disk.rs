@@ -1,0 +1,74 @@
+//! Watches the disk with the logs of the engine. An engine drops the output that it cannot store, and tells no client.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, Once};
+use std::time::Duration;
+
+use ring_runtime::now;
+use ring_support::{lock, threads};
+use ring_types::Timestamp;
+
+/// A file system refuses writes shortly before it has no free block.
+const FULL_BYTES: u64 = 1 << 20;
+/// The next look comes before writes of this speed can fill the disk.
+const BYTES_PER_MILLISECOND: u64 = 2 << 20;
+const SHORTEST_PAUSE: Duration = Duration::from_millis(20);
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+
+pub(crate) struct DiskWatch {
+    disk: Arc<Disk>,
+    thread: Once,
+}
+
+#[derive(Default)]
+struct Disk {
+    /// The data directory of the engine.
+    folder: Mutex<Option<PathBuf>>,
+    last_full: Mutex<Option<Timestamp>>,
+}
+
+impl DiskWatch {
+    pub(crate) fn new() -> Self {
+        Self { disk: Arc::default(), thread: Once::new() }
+    }
+
+    /// Watches this folder from now on, until the value is dropped.
+    pub(crate) fn follow(&self, folder: PathBuf) {
+        *lock(&self.disk.folder) = Some(folder);
+        self.thread.call_once(|| {
+            let disk = Arc::downgrade(&self.disk);
+            let watch = move || {
+                while let Some(pause) = disk.upgrade().map(|disk| disk.look()) {
+                    std::thread::sleep(pause);
+                }
+            };
+            if let Err(error) = threads::start("log-disk", watch) {
+                tracing::warn!(%error, "cannot watch the disk of the engine, so output that a full disk drops may be unnoticed");
+            }
+        });
+    }
+
+    pub(crate) async fn was_full_since(&self, since: Timestamp) -> bool {
+        let disk = Arc::clone(&self.disk);
+        let _ = tokio::task::spawn_blocking(move || disk.look()).await;
+        *lock(&self.disk.last_full) >= Some(since)
+    }
+}
+
+impl Disk {
+    /// Returns the time until the next look.
+    fn look(&self) -> Duration {
+        let folder = lock(&self.folder).clone();
+        let Some(free) = folder.as_deref().and_then(free_bytes) else { return LONGEST_PAUSE };
+        if free < FULL_BYTES {
+            *lock(&self.last_full) = Some(now());
+        }
+        Duration::from_millis(free / BYTES_PER_MILLISECOND).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)
+    }
+}
+
+/// Without a free inode, the engine cannot begin the next log file. Some file systems do not count inodes.
+fn free_bytes(folder: &Path) -> Option<u64> {
+    let found = rustix::fs::statvfs(folder).ok()?;
+    Some(if found.f_files > 0 && found.f_favail == 0 { 0 } else { found.f_bavail.saturating_mul(found.f_frsize) })
+}

@@ -1,0 +1,94 @@
+//! Tests that a job on a full disk keeps its exit status, and that its cut output fails the command that needs it.
+
+use std::fs;
+
+use ring_testkit::cluster::Options;
+use ring_testkit::lab::{DockerOptions, IMAGE, Lab, SmallDisk};
+use ring_testkit::work::{IN_TIME, NAMESPACE};
+use ring_testkit::{Cluster, Outcome, wait};
+
+const DISK_BYTES: u64 = 200 << 20;
+const LINES: usize = 20_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Full {
+    Never,
+    WhileItPrints,
+    UntilItsResult,
+}
+
+#[test]
+fn a_process_has_its_whole_output_or_fails() {
+    let Some(lab) = Lab::builder("full").hosts(["c1", "a1"]).start_or_skip() else { return };
+    let disk = lab.small_disk("a1", "small", DISK_BYTES).unwrap();
+    let cluster = Cluster::in_lab_with(&lab, &["c1"], &["a1"], &Options::default().data_dir("a1", disk.path())).unwrap();
+    check(&lab, &cluster, &disk, "--runtime process");
+}
+
+#[test]
+fn a_container_has_its_whole_output_or_fails() {
+    // The containerd store does not record that an image was loaded here, so it would need an answer of Docker Hub.
+    let builder = Lab::builder("full-docker").docker_options(DockerOptions { classic_store: true, ..DockerOptions::default() });
+    let Some(lab) = builder.hosts(["c1"]).docker_hosts(["a1"]).start_or_skip() else { return };
+    let docker = lab.docker("a1");
+    docker.stop().unwrap();
+    fs::remove_dir_all(lab.host("a1").dir().join("docker/data")).unwrap();
+    let disk = lab.small_disk("a1", "docker/data", DISK_BYTES).unwrap();
+    docker.up().and_then(|()| docker.load_image("1")).unwrap();
+    let cluster = Cluster::in_lab(&lab, &["c1"], &["a1"]).unwrap();
+    check(&lab, &cluster, &disk, &format!("-v {0}:{0} {IMAGE}", lab.dir().display()));
+}
+
+fn check(lab: &Lab, cluster: &Cluster, disk: &SmallDisk, options: &str) {
+    for full in [Full::UntilItsResult, Full::WhileItPrints, Full::Never] {
+        let name = format!("{full:?}").to_lowercase();
+        let ran = run(lab, cluster, disk, (&name, options), full);
+        let logs = cluster.cli().line(&format!("logs {name} -n {NAMESPACE}")).unwrap();
+        if full == Full::Never {
+            assert_eq!((ran.code, ran.stdout.lines().count(), logs.stderr.as_str()), (Some(0), LINES + 1, ""), "{}", ran.stderr);
+        } else {
+            assert!(ran.stdout.lines().count() < LINES, "{full:?}: the disk has taken the output");
+            assert!(ran.code == Some(1) && ran.stderr.contains("has completed, but its output"), "{full:?}: {}", ran.stderr);
+            assert!([&ran, &logs].iter().all(|one| one.stderr.contains("disk was full")), "{}\n{}", ran.stderr, logs.stderr);
+        }
+    }
+}
+
+fn run(lab: &Lab, cluster: &Cluster, disk: &SmallDisk, (name, options): (&str, &str), full: Full) -> Outcome {
+    let mark = |step: &str| lab.dir().join(format!("{name}.{step}"));
+    let reaches = |step: &str| wait::until(IN_TIME, step, || mark(step).exists()).unwrap();
+    let pause = |step: &str| format!(": >{0}; while [ -e {0} ]; do sleep 0.1; done", mark(step).display());
+    // The engine reads the output with a delay.
+    let script = format!("{}; seq {LINES}; sleep 1; {}; echo end", pause("started"), pause("printed"));
+    let line = format!("run --name {name} -n {NAMESPACE} {options} -- sh -c");
+    std::thread::scope(|scope| {
+        let client = scope.spawn(|| cluster.cli().run(line.split(' ').chain([script.as_str()])).unwrap());
+        reaches("started");
+        if full != Full::Never {
+            disk.fill().unwrap();
+        }
+        fs::remove_file(mark("started")).unwrap();
+        reaches("printed");
+        if full == Full::WhileItPrints {
+            disk.free().unwrap();
+        } else if full == Full::UntilItsResult {
+            check_runtimes_work(cluster);
+        }
+        fs::remove_file(mark("printed")).unwrap();
+        let ran = client.join().unwrap();
+        if full == Full::UntilItsResult {
+            disk.free().unwrap();
+        }
+        ran
+    })
+}
+
+/// The cluster would give up the instances of a runtime with a problem.
+fn check_runtimes_work(cluster: &Cluster) {
+    let node = wait::eventually(IN_TIME, "the disk pressure", || {
+        let node = cluster.cli().json(["node", "inspect", "a1", "-o", "json"])?;
+        Ok(node["problems"].as_array().is_some_and(|all| all.iter().any(|one| one["kind"] == "disk_pressure")).then_some(node))
+    });
+    let problems = &node.unwrap()["problems"];
+    assert!(problems.as_array().unwrap().iter().all(|one| one["kind"] != "runtime_down"), "{problems}");
+}
