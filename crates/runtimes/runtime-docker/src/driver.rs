@@ -21,6 +21,7 @@ use crate::client::{FILES_TIMEOUT, error_message, status};
 use crate::config::DockerConfig;
 use crate::containers::{Containers, absent};
 use crate::full_disk::DiskWatch;
+use crate::inherit::whole;
 use crate::prepare::{fetch_image, prepare};
 use crate::start::Starts;
 use crate::state::observed;
@@ -82,6 +83,9 @@ impl DockerRuntime {
                 }
             }
             self.containers.forget(instance);
+        }
+        if found.as_ref().and_then(whole::base_image).is_some() {
+            self.containers.remove_reference(&whole::image_name(instance)).await?;
         }
         network::remove_unused(&self.containers, &networks).await;
         self.containers.files.remove(instance).await

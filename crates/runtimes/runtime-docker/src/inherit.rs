@@ -5,6 +5,7 @@
 
 mod entries;
 pub(crate) mod links;
+pub(crate) mod whole;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -21,6 +22,7 @@ use ring_types::InstanceId;
 use tokio_util::io::{ReaderStream, StreamReader};
 
 use crate::client::status;
+use crate::config::Engine;
 use crate::containers::{Containers, absent};
 
 /// The time grows with the image and the files, so this limit only ends the requests to a hanging engine.
@@ -47,13 +49,30 @@ impl Mounts {
 }
 
 pub(crate) async fn inherit_files(containers: &Containers, from: InstanceId, to: InstanceId) -> Result<(), RuntimeError> {
-    let old = containers.id(from).await?.ok_or_else(|| absent(from))?;
+    let old = containers.inspect(from).await?.ok_or_else(|| absent(from))?;
     let new = containers.inspect(to).await?.ok_or_else(|| absent(to))?;
-    if new.host_config.as_ref().is_some_and(|host| host.readonly_rootfs == Some(true)) {
+    let is_read_only = new.host_config.as_ref().is_some_and(|host| host.readonly_rootfs == Some(true));
+    if is_read_only || whole::base_image(&new).is_some() {
         return Ok(());
     }
-    let request = containers.client.request_within(COPY_TIMEOUT, |docker| async move { copy(&docker, &old, &new).await });
-    request.await?.map_err(|error| containers.failed("the engine cannot copy", &error))
+    let (source, client) = (old.id.as_deref().unwrap_or_default(), &containers.client);
+    let failed = |error| containers.failed("the engine cannot copy", &error);
+    // The changes of a container from a whole copy lack the files that it has inherited.
+    if whole::base_image(&old).is_none() {
+        let new = &new;
+        match client.request_within(COPY_TIMEOUT, |docker| async move { copy(&docker, source, new).await }).await? {
+            Ok(()) => return Ok(()),
+            Err(error) if containers.config.engine == Engine::Podman => return Err(failed(error)),
+            Err(error) => tracing::debug!(%error, "the engine refuses the changed files, copying the whole container"),
+        }
+    }
+    let request = client.request_within(COPY_TIMEOUT, |docker| async move { whole::recreate(&docker, source, new, to).await });
+    let created = request.await?.map_err(failed);
+    containers.forget(to);
+    if created.is_err() {
+        containers.remove_reference(&whole::image_name(to)).await?;
+    }
+    created.map(|id| containers.remember_new(to, id))
 }
 
 async fn copy(docker: &Docker, old: &str, new: &ContainerInspectResponse) -> Result<(), Error> {

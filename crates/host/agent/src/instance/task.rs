@@ -67,8 +67,6 @@ pub(crate) struct InstanceTask {
     asked_process: bool,
     /// The volumes have received the uploads since the last preparation.
     volumes_updated: bool,
-    /// The number of failed attempts to copy the files of the predecessor.
-    failed_copies: u32,
     /// The slot for which this run has remembered the data folders. A running instance can move to a lower slot.
     folders_slot: Option<u32>,
     clearing: Clearing,
@@ -114,7 +112,6 @@ impl InstanceTask {
             listener_watch: None,
             asked_process: false,
             volumes_updated: false,
-            failed_copies: 0,
             folders_slot: None,
             clearing: Clearing::Unplanned,
             desired: Desired::Unknown,

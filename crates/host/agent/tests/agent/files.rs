@@ -1,6 +1,6 @@
-//! The files of a predecessor. The fake runtime cannot copy them, so these tests cover the ways in which they are lost.
+//! The files of a predecessor. The fake runtime cannot copy them, so these tests cover a failed copy and a missing source.
 
-use ring_runtime::{FakeCall, Observed};
+use ring_runtime::Observed;
 use ring_types::{ExitOutcome, Goal, InstanceId, InstanceState};
 
 use crate::host::Host;
@@ -18,18 +18,14 @@ async fn host_with_source() -> (Host, InstanceId) {
     (host, source)
 }
 
-async fn cause_of_loss(host: &Host, instance: InstanceId) -> String {
-    host.plane.reaches(instance, InstanceState::Running).await;
-    host.plane.state().reports.iter().find_map(|report| report.lost_files.clone()).unwrap()
-}
-
 #[tokio::test]
-async fn an_instance_starts_in_a_clean_container_after_three_failed_copies() {
+async fn a_failed_copy_prevents_the_start_and_keeps_the_source() {
     let (host, source) = host_with_source().await;
     let next = host.plane.assign(2);
-    assert!(cause_of_loss(&host, next).await.contains("cannot copy"));
-    let count = |wanted: FakeCall| host.runtime.calls().into_iter().filter(|call| *call == wanted).count();
-    assert_eq!((count(FakeCall::Remove(next)), count(FakeCall::Prepare(next)), host.runtime.starts(next)), (3, 4, 1));
+    host.plane.reaches(next, InstanceState::Exited).await;
+    let outcome = host.plane.state().reports.iter().rfind(|report| report.instance == next).unwrap().outcome().cloned();
+    assert!(matches!(&outcome, Some(ExitOutcome::NotStarted { message, .. }) if message.contains("--force")), "{outcome:?}");
+    assert_eq!(host.runtime.starts(next), 0);
 
     assert_ne!(host.runtime.observed(source), Observed::Absent);
     host.plane.state().instances.get_mut(&source).unwrap().holds_files = false;
@@ -41,5 +37,6 @@ async fn an_instance_starts_in_a_clean_container_after_three_failed_copies() {
 async fn a_pruned_source_is_reported() {
     let (host, source) = host_with_source().await;
     host.runtime.vanish(source);
-    assert!(cause_of_loss(&host, host.plane.assign(2)).await.contains("prune"));
+    host.plane.reaches(host.plane.assign(2), InstanceState::Running).await;
+    assert!(host.plane.state().reports.iter().find_map(|report| report.lost_files.clone()).unwrap().contains("prune"));
 }

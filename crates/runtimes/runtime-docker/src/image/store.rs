@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::path::PathBuf;
 
 use async_trait::async_trait;
-use bollard::models::ImageInspect;
+use bollard::models::{ContainerSummary, ImageInspect};
 use bollard::query_parameters::{ListImagesOptions, RemoveImageOptions};
 use ring_runtime::{ImageStore, RuntimeError, StoredImage};
 use ring_types::{ImageSettings, InstanceId, Timestamp};
@@ -12,6 +12,7 @@ use ring_types::{ImageSettings, InstanceId, Timestamp};
 use super::reference::{is_digest, registry_of, short_name, split};
 use crate::client::{FILES_TIMEOUT, error_message, status};
 use crate::containers::Containers;
+use crate::inherit::whole::{BASE_IMAGE, base_image};
 
 #[async_trait]
 impl ImageStore for Containers {
@@ -41,7 +42,8 @@ impl ImageStore for Containers {
 
     async fn used_images(&self) -> Result<BTreeSet<String>, RuntimeError> {
         let containers = self.list(HashMap::new()).await?;
-        Ok(containers.into_iter().filter_map(|container| container.image_id).map(|id| bare_id(&id)).collect())
+        let images = |one: ContainerSummary| [one.image_id, one.labels.and_then(|mut labels| labels.remove(BASE_IMAGE))];
+        Ok(containers.into_iter().flat_map(images).flatten().map(|id| bare_id(&id)).collect())
     }
 
     async fn delete_image(&self, image: &StoredImage) -> Result<bool, RuntimeError> {
@@ -79,7 +81,7 @@ impl Containers {
 
     /// The container has these settings too, but mixed with the values of secrets.
     pub(crate) async fn image_settings(&self, instance: InstanceId) -> Result<ImageSettings, RuntimeError> {
-        let id = self.inspect(instance).await?.and_then(|container| container.image);
+        let id = self.inspect(instance).await?.and_then(|container| base_image(&container).cloned().or(container.image));
         let Some(id) = id else { return Ok(ImageSettings::default()) };
         let config = self.inspect_image(&id).await?.and_then(|image| image.config).unwrap_or_default();
         Ok(ImageSettings {
@@ -90,7 +92,7 @@ impl Containers {
     }
 
     /// Returns false if a container or another image needs the image.
-    pub(super) async fn remove_reference(&self, reference: &str) -> Result<bool, RuntimeError> {
+    pub(crate) async fn remove_reference(&self, reference: &str) -> Result<bool, RuntimeError> {
         // The parents of an image can belong to another program.
         let options = RemoveImageOptions { force: false, noprune: true, ..RemoveImageOptions::default() };
         let remove = |docker: bollard::Docker| async move { docker.remove_image(reference, Some(options), None).await };

@@ -5,16 +5,13 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use ring_runtime::{Observed, Runtime, RuntimeError};
-use ring_types::InstanceId;
+use ring_types::{InstanceId, StartFailure};
 
 use super::InstanceTask;
 use crate::instance::desired::Desired;
 use crate::instance::record::Phase;
 use crate::instance::step::Step;
 use crate::short_id::short_id;
-
-/// After this number of failed copies with a working runtime, the instance starts without the files.
-const COPY_TRIES: u32 = 3;
 
 impl InstanceTask {
     pub(super) fn needs_files(&self) -> bool {
@@ -27,6 +24,7 @@ impl InstanceTask {
     pub(super) async fn inherit_files(&mut self) -> Result<(), RuntimeError> {
         let Desired::Assigned(assignment) = &self.desired else { return Ok(()) };
         let (runtime, sources, mailbox) = (self.runtime()?, assignment.file_sources.clone(), Arc::clone(&self.mailbox));
+        let name = assignment.spec.name.clone();
         let mut copying = pin!(copy(&*runtime, &sources, self.instance));
         let result = loop {
             tokio::select! {
@@ -41,25 +39,23 @@ impl InstanceTask {
         };
         match result {
             Ok(true) => self.run_state.has_files = true,
-            Ok(false) => self.give_up_files("its container was deleted, for example by a prune".to_owned()),
+            Ok(false) => {
+                let cause = "its container was deleted, for example by a prune";
+                tracing::warn!(instance = short_id(self.instance), cause, "starting without the files of the last instance");
+                self.run_state.lost_files = Some(cause.to_owned());
+            }
+            // The old container stays, so the next instance tries again.
             Err(error) => {
                 runtime.ping().await?;
-                // A part of the files can be worse than none, so the instance is prepared again.
-                (self.observed, self.run_state.prepared) = (None, None);
-                self.remove().await?;
-                self.failed_copies += 1;
-                if self.failed_copies < COPY_TRIES {
-                    return Err(error);
-                }
-                self.give_up_files(error.message);
+                let message = format!(
+                    "cannot keep the files that the last instance had outside of volumes: {}; \
+                     `ring apply --force {name}` starts without them",
+                    error.message
+                );
+                self.run_state.failure = Some((StartFailure::FileSystem, message));
             }
         }
         Ok(())
-    }
-
-    fn give_up_files(&mut self, cause: String) {
-        tracing::warn!(instance = short_id(self.instance), cause, "starting without the files of the last instance");
-        self.run_state.lost_files = Some(cause);
     }
 }
 
