@@ -1,28 +1,54 @@
 //! Tests that a job on a full disk keeps its exit status, and that its cut output fails the command that needs it.
 
 use std::fs;
+use std::time::{Duration, Instant};
 
 use ring_testkit::cluster::Options;
 use ring_testkit::lab::{DockerOptions, IMAGE, Lab, SmallDisk};
-use ring_testkit::work::{IN_TIME, NAMESPACE};
+use ring_testkit::work::{Gate, IN_TIME, NAMESPACE, Runtime};
 use ring_testkit::{Cluster, Outcome, wait};
 
 const DISK_BYTES: u64 = 200 << 20;
+const GRACE: Duration = Duration::from_secs(10);
 const LINES: usize = 20_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Full {
     Never,
-    WhileItPrints,
     UntilItsResult,
+    BeforeTheAgentRestarts,
 }
 
 #[test]
 fn a_process_has_its_whole_output_or_fails() {
     let Some(lab) = Lab::builder("full").hosts(["c1", "a1"]).start_or_skip() else { return };
     let disk = lab.small_disk("a1", "small", DISK_BYTES).unwrap();
-    let cluster = Cluster::in_lab_with(&lab, &["c1"], &["a1"], &Options::default().data_dir("a1", disk.path())).unwrap();
+    let options = Options::default().data_dir("a1", disk.path()).env("RING_NODE_GRACE", format!("{}s", GRACE.as_secs()));
+    let cluster = Cluster::in_lab_with(&lab, &["c1"], &["a1"], &options).unwrap();
     check(&lab, &cluster, &disk, "--runtime process");
+    a_migration_keeps_its_group_beyond_the_grace_period(&lab, &cluster, &disk);
+}
+
+fn a_migration_keeps_its_group_beyond_the_grace_period(lab: &Lab, cluster: &Cluster, disk: &SmallDisk) {
+    let gate = Gate::new(&lab.dir().join("gate")).unwrap();
+    let [first, second] = [("first", 9), ("second", 0)].map(|(name, code)| {
+        let mut job = gate.job(name, Runtime::Process, code);
+        job["concurrency"] = "migrations".into();
+        cluster.apply_one(job).unwrap()
+    });
+    cluster.wait_status(&first, "running").unwrap();
+    disk.fill().unwrap();
+    check_runtimes_work(cluster);
+    let since = Instant::now();
+    wait::until(IN_TIME, "the end of the grace period", || {
+        assert_eq!((cluster.deployment(&first).unwrap()["status"].as_str(), gate.starts("second")), (Some("running"), 0));
+        since.elapsed() > GRACE + Duration::from_secs(2)
+    })
+    .unwrap();
+    gate.open().unwrap();
+    assert_eq!(cluster.wait_final(&first).unwrap()["exit_status"]["code"], 9);
+    disk.free().unwrap();
+    cluster.wait_final(&second).unwrap();
 }
 
 #[test]
@@ -40,7 +66,7 @@ fn a_container_has_its_whole_output_or_fails() {
 }
 
 fn check(lab: &Lab, cluster: &Cluster, disk: &SmallDisk, options: &str) {
-    for full in [Full::UntilItsResult, Full::WhileItPrints, Full::Never] {
+    for full in [Full::UntilItsResult, Full::BeforeTheAgentRestarts, Full::Never] {
         let name = format!("{full:?}").to_lowercase();
         let ran = run(lab, cluster, disk, (&name, options), full);
         let logs = cluster.cli().line(&format!("logs {name} -n {NAMESPACE}")).unwrap();
@@ -69,8 +95,8 @@ fn run(lab: &Lab, cluster: &Cluster, disk: &SmallDisk, (name, options): (&str, &
         }
         fs::remove_file(mark("started")).unwrap();
         reaches("printed");
-        if full == Full::WhileItPrints {
-            disk.free().unwrap();
+        if full == Full::BeforeTheAgentRestarts {
+            cluster.agent(0).kill9().and_then(|()| disk.free()).and_then(|()| cluster.agent(0).start()).unwrap();
         } else if full == Full::UntilItsResult {
             check_runtimes_work(cluster);
         }

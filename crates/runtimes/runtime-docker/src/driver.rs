@@ -54,7 +54,10 @@ impl fmt::Debug for DockerRuntime {
 impl DockerRuntime {
     /// Creates a driver. The engine does not have to run yet.
     pub fn new(config: DockerConfig) -> Self {
-        Self { containers: Arc::new(Containers::new(config)), starts: Arc::default(), log_disk: DiskWatch::new() }
+        let name = config.node.map(|node| format!("full-disk-{}-{node}", config.engine.kind()));
+        let containers = Arc::new(Containers::new(config));
+        let log_disk = DiskWatch::new(name.and_then(|name| containers.files.other_file(&name)));
+        Self { containers, starts: Arc::default(), log_disk }
     }
 
     /// Such an engine has no data. One that has stopped since may have some.
@@ -154,7 +157,7 @@ impl Runtime for DockerRuntime {
     }
 
     async fn inherit_files(&self, from: InstanceId, to: InstanceId) -> Result<(), RuntimeError> {
-        crate::inherit::inherit_files(&self.containers, from, to).await
+        Box::pin(crate::inherit::inherit_files(&self.containers, from, to)).await
     }
 
     async fn start(&self, instance: InstanceId) -> Result<(), RuntimeError> {

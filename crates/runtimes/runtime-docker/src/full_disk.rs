@@ -1,5 +1,7 @@
 //! Watches the disk with the logs of the engine. An engine drops the output that it cannot store, and tells no client.
 
+use std::fs::{self, DirBuilder};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Once};
 use std::time::Duration;
@@ -20,16 +22,18 @@ pub(crate) struct DiskWatch {
     thread: Once,
 }
 
-#[derive(Default)]
 struct Disk {
+    /// Keeps `last_full` for the next run of the agent, in memory.
+    file: Option<PathBuf>,
     /// The data directory of the engine.
     folder: Mutex<Option<PathBuf>>,
     last_full: Mutex<Option<Timestamp>>,
 }
 
 impl DiskWatch {
-    pub(crate) fn new() -> Self {
-        Self { disk: Arc::default(), thread: Once::new() }
+    pub(crate) fn new(file: Option<PathBuf>) -> Self {
+        let last_full = file.as_ref().and_then(|file| fs::read_to_string(file).ok()?.parse().ok()).map(Timestamp);
+        Self { disk: Arc::new(Disk { file, folder: Mutex::default(), last_full: Mutex::new(last_full) }), thread: Once::new() }
     }
 
     /// Watches this folder from now on, until the value is dropped.
@@ -61,7 +65,13 @@ impl Disk {
         let folder = lock(&self.folder).clone();
         let Some(free) = folder.as_deref().and_then(free_bytes) else { return LONGEST_PAUSE };
         if free < FULL_BYTES {
-            *lock(&self.last_full) = Some(now());
+            let now = now();
+            *lock(&self.last_full) = Some(now);
+            if let Some((file, dir)) = self.file.as_ref().and_then(|file| Some((file, file.parent()?))) {
+                let created = DirBuilder::new().mode(0o700).recursive(true).create(dir);
+                // Without the file, this run of the agent still knows the time.
+                let _ = created.and_then(|()| ring_support::files::replace(file, now.0.to_string().as_bytes()));
+            }
         }
         Duration::from_millis(free / BYTES_PER_MILLISECOND).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)
     }

@@ -67,7 +67,7 @@ pub(crate) async fn inherit_files(containers: &Containers, from: InstanceId, to:
         }
     }
     let request = client.request_within(COPY_TIMEOUT, |docker| async move { whole::recreate(&docker, source, new, to).await });
-    let created = request.await?.map_err(failed);
+    let created = Box::pin(request).await?.map_err(failed);
     containers.forget(to);
     if created.is_err() {
         containers.remove_reference(&whole::image_name(to)).await?;

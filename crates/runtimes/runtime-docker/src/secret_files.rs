@@ -66,6 +66,11 @@ impl SecretFiles {
         }
     }
 
+    /// A file beside those of the instances.
+    pub(crate) fn other_file(&self, name: &str) -> Option<PathBuf> {
+        Some(self.0.as_ref()?.join(name))
+    }
+
     fn dir(&self, instance: InstanceId) -> Option<PathBuf> {
         Some(self.0.as_ref()?.join(instance.to_string()))
     }
