@@ -19,7 +19,7 @@ groups:
         expr: >-
           max by (job, kind, namespace, subject) (ring_problem{severity="warning",
           kind!~"worker_degraded|route_broken|ingress_fault|node_fault|image_missing|node_overloaded|heartbeat_failing",
-          kind!~"job_failed|update_stuck|canary_waits|route_slow|runtime_unusable|drill"}
+          kind!~"job_failed|update_stuck|canary_waits|route_slow|runtime_unusable|drill|no_backup"}
           and on (job, instance) ring_leader_contact_age_milliseconds < 10000)
         for: 1m
         labels:
