@@ -1,5 +1,6 @@
 //! Tests private registries: all sources of credentials, wrong credentials, changed tags, and registries that do not respond.
 
+mod expiry;
 mod migrations;
 mod releases;
 mod shared_layers;

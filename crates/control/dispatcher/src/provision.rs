@@ -9,7 +9,8 @@ use ring_proto::Wire as _;
 use ring_proto::agent::v1::{ClaimResult, MountedFile};
 use ring_proto::state::v1::ImageContents;
 use ring_state::{Deployment, Instance, State};
-use ring_types::{DeploymentStatus, EnvValue, InstanceId, MountSpec, Specification, VolumeDriver, VolumeKind};
+use ring_types::image::COPY_KEY;
+use ring_types::{DeploymentStatus, EnvValue, InstanceId, MountSpec, NodeId, Specification, VolumeDriver, VolumeKind};
 
 use super::SecurityPolicy;
 
@@ -60,18 +61,20 @@ fn add_data(
         used_data: state.used_destinations(deployment, instance.slot),
         data_paths: state.required_data_paths(deployment).cloned().unwrap_or_default(),
         known_successors: successors.map(ToString::to_string).collect(),
-        images: stored_images(state, deployment)?,
+        images: stored_images(state, deployment, instance.node)?,
         other_uploads: other_uploads(state, spec),
         ..granted
     })
 }
 
-/// Returns the stored image and the uploads of a deployment, by their text in the specification.
-pub fn stored_images(state: &State, deployment: &Deployment) -> Result<BTreeMap<String, ImageContents>, String> {
+/// Returns the stored image and the uploads of a deployment, by their text in the specification, and the copy of a
+/// private image.
+pub fn stored_images(state: &State, deployment: &Deployment, node: NodeId) -> Result<BTreeMap<String, ImageContents>, String> {
     let namespace = &deployment.spec.namespace;
     let unknown =
         |text| format!("namespace '{namespace}' has no image {text}: run `ring image push`, or apply the manifest again");
-    let needed = state.needed_images(deployment);
+    let copy = state.image_copy(deployment).filter(|copy| state.node(node).is_some_and(|node| copy.runs_on(&node.info.platform)));
+    let needed = state.needed_images(deployment).chain(copy.map(|copy| (COPY_KEY, Some(copy))));
     needed.map(|(text, image)| Ok((text.to_owned(), image.ok_or_else(|| unknown(text))?.contents.to_wire()))).collect()
 }
 

@@ -1,4 +1,4 @@
-//! Lets nodes fetch the image of a deployment before they get its instances.
+//! Lets nodes fetch the image of a deployment before they get its instances, and runs the loop for copies of private images.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,9 +24,9 @@ const MAX_FETCHES: usize = 16;
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The request for a node. It can contain the password of the registry.
-pub(crate) fn fetch_request(cluster: &Cluster, state: &State, deployment: &Deployment) -> Result<Work> {
+pub(crate) fn fetch_request(cluster: &Cluster, state: &State, deployment: &Deployment, node: NodeId) -> Result<Work> {
     let registry = registry_credentials::login(&cluster.secret, state, deployment)?;
-    let images = ring_dispatcher::stored_images(state, deployment)?;
+    let images = ring_dispatcher::stored_images(state, deployment, node)?;
     let (spec, image_digest) = (Some(deployment.spec.to_wire()), deployment.image_digest.clone());
     Ok(Work::Fetch(Fetch { spec, image_digest, registry, images }))
 }
@@ -37,6 +37,7 @@ pub async fn fetch_ahead(cluster: Cluster, notifier: ChangeNotifier) {
     while leadership.wait_for(|now| now.is_me).await.is_ok() {
         tokio::select! {
             () = follow(&cluster, &notifier) => return,
+            () = crate::image_copies::keep(&cluster) => return,
             _ = async { leadership.wait_for(|now| !now.is_me).await.is_ok() } => {}
         }
     }
@@ -83,7 +84,7 @@ async fn fetch_in_turn(cluster: &Cluster, id: DeploymentId, node: NodeId, turns:
     let fetching = async {
         let state = cluster.store.local_state();
         let Some(deployment) = state.deployment(id).filter(|one| state.expects_instances(one)) else { return Ok(()) };
-        let request = fetch_request(cluster, &state, deployment)?;
+        let request = fetch_request(cluster, &state, deployment, node)?;
         drop(state);
         Stream::open(cluster, node, VolumeData::default(), request).await?.finish().await
     };

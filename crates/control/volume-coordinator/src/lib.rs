@@ -8,6 +8,7 @@
 
 mod backups;
 mod cluster;
+mod image_copies;
 mod images;
 mod leader;
 mod marks;

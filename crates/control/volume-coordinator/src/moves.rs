@@ -77,7 +77,7 @@ async fn fetch_images(run: &Run) -> Result<()> {
         let name = &deployment.spec.name;
         run.set_message(format!("prepares '{name}' on the destination"));
         let fetching = async {
-            let request = fetch_request(&run.cluster, &state, deployment)?;
+            let request = fetch_request(&run.cluster, &state, deployment, transfer.node)?;
             Stream::open(&run.cluster, transfer.node, volume.clone(), request).await?.finish().await
         };
         fetching.await.map_err(|error| format!("deployment '{name}' could not start after the move: {error}"))?;

@@ -5,6 +5,7 @@ pub(crate) mod completion;
 pub(crate) mod dependencies;
 pub(crate) mod finished;
 pub(crate) mod image;
+mod image_copies;
 pub(crate) mod job_data;
 pub(crate) mod job_images;
 pub(crate) mod listeners;

@@ -9,6 +9,8 @@ use crate::{RuntimeKind, Specification};
 
 /// The start of each reference to a stored image.
 pub const PREFIX: &str = "ring.internal/";
+/// Among the images of a claim, the key of the copy of a private image.
+pub const COPY_KEY: &str = "the copy of the private image";
 pub const DEFAULT_TAG: &str = "latest";
 /// The longest name, and the longest tag.
 pub const MAX_NAME: usize = 128;
@@ -65,6 +67,11 @@ impl fmt::Display for StoredRef {
         self.tag.iter().try_for_each(|tag| write!(f, ":{tag}"))?;
         self.digest.iter().try_for_each(|digest| write!(f, "@{digest}"))
     }
+}
+
+/// Replaces the tag of an image with a digest.
+pub fn by_digest(image: &str, digest: &str) -> String {
+    format!("{}@{digest}", without_tag(image))
 }
 
 pub fn is_name(name: &str) -> bool {

@@ -98,7 +98,7 @@ async fn provide_image(
     if let Some(source) = workload.image_source()? {
         let reference = workload.image().into_owned();
         image::load(containers, source, &reference).await?;
-        return Ok(ProvidedImage { reference, prepared: source.prepared(), may_be_fetched: true });
+        return Ok(ProvidedImage { reference, prepared: workload.prepared_from(source), may_be_fetched: true });
     }
     let images = Images { client: &containers.client, pulls: &containers.pulls, engine: containers.config.engine };
     let request = image_request(containers, workload).await?;

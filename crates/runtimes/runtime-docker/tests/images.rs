@@ -66,7 +66,7 @@ async fn only_missing_layers_are_fetched(daemon: &Daemon) {
         let image = Arc::new(image(version));
         let job = stored(&image, &[]);
         for fetched in join_all((0..3).map(|_| runtime.fetch_image(&job))).await {
-            assert_eq!(fetched.unwrap(), image.source().prepared());
+            assert_eq!(fetched.unwrap().image_digest, Some(image.source().contents.digest));
         }
         assert_eq!(output_of(&runtime, &job).await, [version]);
         assert_eq!(image.requests(), requests);

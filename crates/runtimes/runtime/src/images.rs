@@ -48,6 +48,9 @@ pub trait ImageStore: Send + Sync {
     /// Ids of the images of all containers in any state, including those of other programs.
     async fn used_images(&self) -> Result<BTreeSet<String>, RuntimeError>;
 
+    /// The image in the format of `docker save`.
+    async fn export_image(&self, image: &StoredImage) -> Result<crate::BlobStream, RuntimeError>;
+
     /// Deletes an image without force. Returns false if it stays, because it has got a container or another tag.
     async fn delete_image(&self, image: &StoredImage) -> Result<bool, RuntimeError>;
 }

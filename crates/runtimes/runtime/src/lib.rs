@@ -15,6 +15,7 @@ mod health;
 mod images;
 mod ingress;
 mod known_dir;
+pub mod layer;
 mod logs;
 pub mod mounts;
 mod network;
@@ -53,8 +54,7 @@ pub use stored::{BlobSource, BlobStream, ImageSource, is_only_stored};
 pub use thaw::ThawPlan;
 pub use volumes::{StoredVolume, VolumeFolder, mark_file, sync_with_parents, volume_dirs};
 pub use workload::{
-    DEFAULT_FILE_MODE, FoundInstance, MountedFile, Observed, Prepared, RegistryLogin, Workload, by_digest, file_mode,
-    local_reference,
+    DEFAULT_FILE_MODE, FoundInstance, MountedFile, Observed, Prepared, RegistryLogin, Workload, file_mode, local_reference,
 };
 
 /// A hint that the state may have changed. The receiver has to inspect it. Hints can be lost, repeated and reordered.

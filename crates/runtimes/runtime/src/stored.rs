@@ -32,14 +32,13 @@ pub struct ImageSource {
     pub blobs: Arc<dyn BlobSource>,
 }
 
-impl ImageSource {
-    /// The result of a preparation with this image.
-    pub fn prepared(&self) -> Prepared {
-        Prepared { image_digest: Some(self.contents.digest.clone()), from_registry: true }
-    }
-}
-
 impl Workload {
+    /// The result of a preparation from `source`. A copy stands for the digest in the registry.
+    pub fn prepared_from(&self, source: &ImageSource) -> Prepared {
+        let of_registry = self.image_digest.clone().filter(|_| !is_stored(&self.spec.image));
+        Prepared { image_digest: of_registry.or_else(|| Some(source.contents.digest.clone())), from_registry: true }
+    }
+
     /// None for an image of a registry or of the host. Without a source, the name of a stored image is an error, because the
     /// host may have an image of another namespace under it.
     pub fn image_source(&self) -> Result<Option<&ImageSource>, RuntimeError> {

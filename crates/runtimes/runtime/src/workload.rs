@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ring_types::image::without_tag;
+use ring_types::image::{by_digest, without_tag};
 use ring_types::{DeploymentId, ExitOutcome, Generation, InstanceId, RuntimeKind, Specification, Timestamp, VolumeId};
 
 use crate::stored::{ImageSource, is_stored, local_tag};
@@ -35,6 +35,8 @@ pub struct Workload {
     pub exact_image: bool,
     /// None unless the cluster stores the image.
     pub stored_image: Option<ImageSource>,
+    /// The cluster's copy of a private image. After a failed pull, the agent makes it the `stored_image`.
+    pub image_copy: Option<ImageSource>,
     /// Ids of the mounted local volumes by name, if their data is stored by id: see [`crate::StoredVolume`].
     pub volume_ids: BTreeMap<String, VolumeId>,
     /// The data that earlier instances left on this host.
@@ -51,6 +53,9 @@ impl Workload {
     /// The image to run: see [`local_reference`].
     pub fn image(&self) -> Cow<'_, str> {
         let stored = self.stored_image.as_ref().map(|source| &source.contents.digest);
+        if let Some(copy) = stored.filter(|_| !is_stored(&self.spec.image)) {
+            return Cow::Owned(local_tag("copy", copy, &self.spec.namespace));
+        }
         local_reference(&self.spec, stored.or(self.image_digest.as_ref()).map(String::as_str))
     }
 
@@ -76,11 +81,6 @@ pub fn local_reference<'a>(spec: &'a Specification, digest: Option<&str>) -> Cow
         Some(digest) if own_digest.is_none() => Cow::Owned(by_digest(image, digest)),
         _ => Cow::Borrowed(image),
     }
-}
-
-/// Replaces the tag of an image with a digest.
-pub fn by_digest(image: &str, digest: &str) -> String {
-    format!("{}@{digest}", without_tag(image))
 }
 
 /// A secret or a key of a config, which the instance sees as a read-only file.
@@ -194,6 +194,7 @@ mod tests {
             hostname: None,
             exact_image: false,
             stored_image: None,
+            image_copy: None,
         };
         workload.image().into_owned()
     }

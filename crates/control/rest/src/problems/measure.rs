@@ -1,13 +1,14 @@
 //! The symptoms that only the leader measures.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use futures::future::join_all;
 use futures::{StreamExt as _, stream};
 use ring_api::model::{Certificate, CertificateStatus};
 use ring_proto::agent::v1::{HostUsage, question};
-use ring_state::{MemberState, Problem, State, Subject, Symptom};
-use ring_types::{DataFormat, Name, NodeId, NodeStatus, ProblemKind, SubjectKind, WebhookFormat};
+use ring_state::{Deployment, MemberState, Problem, State, Subject, Symptom};
+use ring_types::{DataFormat, InstanceState, Name, NodeId, NodeStatus, ProblemKind, SubjectKind, WebhookFormat};
 use ring_webhooks::HttpDeliverer;
 
 use super::{data, nodes};
@@ -57,6 +58,10 @@ pub(super) async fn survey(app: &App, state: &State) -> Option<Vec<Symptom>> {
     let certificates = view::certificates(app.secret.clone(), state.clone(), |_| true).await.ok()?;
     found.extend(certificates.iter().filter_map(certificate));
     found.extend(ingress_reports::collect(app, state).await.into_iter().filter_map(|report| ingress(state, report)));
+    let is_overdue = |one: &&Arc<Deployment>| one.created_at + app.alerts.minutes(10) <= app.store.now() && !one.stopped;
+    found.extend(
+        state.deployments().filter(|one| state.lacks_image_copy(one)).filter(is_overdue).filter_map(|one| no_copy(state, one)),
+    );
     let images: Vec<_> = state.images().collect();
     if !images.is_empty() {
         let copies = app.blobs.copies(&images).await;
@@ -76,6 +81,14 @@ pub(super) async fn survey(app: &App, state: &State) -> Option<Vec<Symptom>> {
         }));
     }
     Some(found)
+}
+
+fn no_copy(state: &State, worker: &Deployment) -> Option<Symptom> {
+    state.instances_of(worker.id).find(|instance| instance.state == InstanceState::Running)?;
+    let cause = "another node can start it only while the password of its registry is valid";
+    let next = "read the cause in the log of the leader; if the store is full, raise server.image_store.quota";
+    let plain = Symptom::new(ProblemKind::ImageMissing, Subject::of(worker), "has no copy of its private image", cause, next);
+    Some(Symptom { part: "image copy".to_owned(), ..plain })
 }
 
 fn certificate(one: &Certificate) -> Option<Symptom> {
@@ -166,7 +179,7 @@ fn scarce_resource(host: &HostUsage) -> Option<&'static str> {
 
 /// Calls the outside monitors, but only after a quorum has confirmed this leader. None without that confirmation.
 pub(super) async fn send_heartbeats(app: &App, deliverer: &HttpDeliverer) -> Option<Vec<Symptom>> {
-    let is_monitor = |one: &&std::sync::Arc<ring_state::Webhook>| one.channel.format == Some(WebhookFormat::Heartbeat);
+    let is_monitor = |one: &&Arc<ring_state::Webhook>| one.channel.format == Some(WebhookFormat::Heartbeat);
     if !app.store.local_state().webhooks().any(|one| is_monitor(&one)) {
         return Some(Vec::new());
     }

@@ -63,6 +63,11 @@ impl Tx<'_> {
     }
 
     fn delete_image(&mut self, namespace: &Name, image: &str) -> CommandResult {
+        let copy = self.state.unused_image_copies(namespace).find(|copy| copy.name == image).map(|copy| copy.key());
+        if let Some(key) = copy {
+            self.delete(RowKey::Image(key.into()));
+            return Ok(Reply::Done);
+        }
         let unknown = || reason!(ImageMissing, namespace, image);
         let reference: StoredRef = image.parse().map_err(|_| unknown())?;
         let found: Vec<_> = if reference.tag.is_none() && reference.digest.is_none() {

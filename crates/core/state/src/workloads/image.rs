@@ -48,7 +48,7 @@ impl StoredImage {
 pub enum ImageCommand {
     /// Also creates the namespace, and deletes its old unused images.
     Push(Box<PushImage>),
-    /// `image` is `NAME:TAG`, `NAME@DIGEST`, or `NAME` for all its images.
+    /// `image` is `NAME:TAG`, `NAME@DIGEST`, or `NAME` for all its images. The name of an unused copy deletes it.
     Delete { namespace: Name, image: String },
 }
 
@@ -141,7 +141,8 @@ impl State {
         let suits =
             |one: &&Arc<Deployment>| self.expects_instances(one) && self.node(node).is_some_and(|node| node.matches(&one.spec));
         let deployments = deployments.chain(self.deployments_in(namespace).filter(suits));
-        let mut images = deployments.flat_map(|deployment| self.needed_images(deployment)).filter_map(|(_, image)| image);
+        let mut images =
+            deployments.flat_map(|one| self.needed_images(one).filter_map(|(_, image)| image).chain(self.image_copy(one)));
         images.any(|image| image.blobs().any(|blob| blob.digest == digest))
     }
 

@@ -90,7 +90,7 @@ problems! {
     BackupHung = "backup_hung", false, Some(0), State;
     /// A shorter retention will delete backups.
     RetentionShortens = "retention_shortens", false, Some(0), State;
-    /// No reachable control node has a stored image.
+    /// No reachable control node has a stored image, or a private image has no copy.
     ImageMissing = "image_missing", false, Some(15), Survey;
     /// A webhook accepts no deliveries.
     WebhookFailing = "webhook_failing", false, Some(0), State;

@@ -5,6 +5,7 @@ mod copy;
 mod dump;
 mod fetch;
 pub(crate) mod folder;
+mod image;
 mod job;
 pub(crate) mod marks;
 mod pause;
@@ -39,6 +40,8 @@ pub(crate) struct Volumes {
     threads: Arc<Semaphore>,
     sizes: size_cache::Sizes,
     target_folders: KnownFolders,
+    /// The place of temporary files.
+    data_dir: PathBuf,
 }
 
 impl Volumes {
@@ -50,6 +53,7 @@ impl Volumes {
             threads: Arc::new(Semaphore::new(MAX_THREADS)),
             sizes: size_cache::Sizes::default(),
             target_folders: KnownFolders::in_data_dir(data_dir),
+            data_dir: data_dir.to_owned(),
         }
     }
 

@@ -27,6 +27,7 @@ pub(crate) fn workload() -> Workload {
         hostname: None,
         exact_image: false,
         stored_image: None,
+        image_copy: None,
     }
 }
 

@@ -1,18 +1,23 @@
-//! Lists and deletes the images of the engine.
+//! Lists, exports and deletes the images of the engine.
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::PathBuf;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bollard::models::{ContainerSummary, ImageInspect};
-use bollard::query_parameters::{ListImagesOptions, RemoveImageOptions};
-use ring_runtime::{ImageStore, RuntimeError, StoredImage};
+use bollard::query_parameters::{ExportImageOptions, ListImagesOptions, RemoveImageOptions};
+use futures::{StreamExt, TryStreamExt};
+use ring_runtime::{BlobStream, ImageStore, RuntimeError, StoredImage};
 use ring_types::{ImageSettings, InstanceId, Timestamp};
 
 use super::reference::{is_digest, registry_of, short_name, split};
 use crate::client::{FILES_TIMEOUT, error_message, status};
 use crate::containers::Containers;
 use crate::inherit::whole::{BASE_IMAGE, base_image};
+
+/// Docker writes the whole image to its disk before it answers.
+const EXPORT_TIMEOUT: Duration = Duration::from_mins(30);
 
 #[async_trait]
 impl ImageStore for Containers {
@@ -44,6 +49,12 @@ impl ImageStore for Containers {
         let containers = self.list(HashMap::new()).await?;
         let images = |one: ContainerSummary| [one.image_id, one.labels.and_then(|mut labels| labels.remove(BASE_IMAGE))];
         Ok(containers.into_iter().flat_map(images).flatten().map(|id| bare_id(&id)).collect())
+    }
+
+    async fn export_image(&self, image: &StoredImage) -> Result<BlobStream, RuntimeError> {
+        let docker = self.client.docker().await?.with_timeout(EXPORT_TIMEOUT);
+        let failed = |error| RuntimeError::other(format!("the engine cannot export the image: {}", error_message(&error)));
+        Ok(docker.export_image(&format!("sha256:{}", image.id), None::<ExportImageOptions>).map_err(failed).boxed())
     }
 
     async fn delete_image(&self, image: &StoredImage) -> Result<bool, RuntimeError> {

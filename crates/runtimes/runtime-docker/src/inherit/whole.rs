@@ -52,7 +52,9 @@ pub(super) async fn recreate(
     let options = CreateContainerOptions { name: new.name, ..CreateContainerOptions::default() };
     let id = docker.create_container(Some(options), body).await?.id;
     for (network, endpoint) in networks {
-        docker.connect_network(&network, NetworkConnectRequest { container: id.clone(), endpoint_config: Some(endpoint) }).await?;
+        docker
+            .connect_network(&network, NetworkConnectRequest { container: id.clone(), endpoint_config: Some(endpoint) })
+            .await?;
     }
     Ok(id)
 }

@@ -298,6 +298,7 @@ pub(crate) fn workload(command: &[&str]) -> Workload {
         hostname: None,
         exact_image: false,
         stored_image: None,
+        image_copy: None,
     }
 }
 

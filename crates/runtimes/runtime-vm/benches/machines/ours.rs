@@ -109,5 +109,6 @@ fn workload() -> Workload {
         hostname: None,
         exact_image: false,
         stored_image: None,
+        image_copy: None,
     }
 }

@@ -106,5 +106,6 @@ fn workload(has_volume: bool) -> Workload {
         hostname: None,
         exact_image: false,
         stored_image: None,
+        image_copy: None,
     }
 }

@@ -4,11 +4,8 @@ use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
-use sha2::{Digest, Sha256};
-
-/// First bytes of compressed data.
-const GZIP: &[u8] = &[0x1f, 0x8b];
-const ZSTD: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
+use ring_runtime::layer::LayerReader;
+pub(super) use ring_runtime::layer::digest_of;
 
 /// Position of a layer in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,62 +21,11 @@ impl Layer {
     }
 
     /// Opens the archive and decompresses it if necessary.
-    pub(super) fn open(&self) -> io::Result<HashingReader<Box<dyn Read>>> {
+    pub(super) fn open(&self) -> io::Result<LayerReader<'static>> {
         let mut file = File::open(&self.file)?;
         file.seek(SeekFrom::Start(self.offset))?;
-        let mut begin = [0; 4];
-        let known = read_some(&mut file, &mut begin)?;
-        file.seek(SeekFrom::Start(self.offset))?;
-        let part = BufReader::with_capacity(1 << 16, file.take(self.length));
-        let reader: Box<dyn Read> = match &begin[..known.min(self.length as usize)] {
-            begin if begin.starts_with(GZIP) => Box::new(flate2::bufread::MultiGzDecoder::new(part)),
-            begin if begin.starts_with(ZSTD) => Box::new(zstd::stream::read::Decoder::with_buffer(part)?),
-            _ => Box::new(part),
-        };
-        Ok(HashingReader { reader, hash: Sha256::new() })
+        LayerReader::new(BufReader::with_capacity(1 << 16, file.take(self.length)))
     }
-}
-
-fn read_some(from: &mut impl Read, buffer: &mut [u8]) -> io::Result<usize> {
-    let mut read = 0;
-    while read < buffer.len() {
-        match from.read(&mut buffer[read..])? {
-            0 => break,
-            more => read += more,
-        }
-    }
-    Ok(read)
-}
-
-/// Computes the digest of the read data.
-pub(super) struct HashingReader<R> {
-    reader: R,
-    hash: Sha256,
-}
-
-impl<R: Read> Read for HashingReader<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.reader.read(buffer)?;
-        self.hash.update(&buffer[..read]);
-        Ok(read)
-    }
-}
-
-impl<R: Read> HashingReader<R> {
-    /// Reads the remaining data, and returns the digest in the notation of images.
-    pub(super) fn finish(mut self) -> io::Result<String> {
-        io::copy(&mut self, &mut io::sink())?;
-        Ok(digest(self.hash))
-    }
-}
-
-/// Returns the digest of some bytes in the notation of images.
-pub(super) fn digest_of(bytes: &[u8]) -> String {
-    digest(Sha256::new_with_prefix(bytes))
-}
-
-fn digest(hash: Sha256) -> String {
-    format!("sha256:{}", hex::encode(hash.finalize()))
 }
 
 #[cfg(test)]

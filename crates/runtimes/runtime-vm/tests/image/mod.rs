@@ -47,6 +47,7 @@ pub(crate) fn workload(image: &str, policy: PullPolicy, password: Option<&str>) 
         hostname: None,
         exact_image: false,
         stored_image: None,
+        image_copy: None,
     }
 }
 

@@ -147,6 +147,7 @@ impl World {
             hostname: None,
             exact_image: false,
             stored_image: None,
+            image_copy: None,
         }
     }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use ring_proto::Wire as _;
 use ring_proto::agent::v1::volume_stream::Fetch;
 use ring_runtime::{ExistingData, Workload};
+use ring_types::image::COPY_KEY;
 use ring_types::{DeploymentId, Generation, InstanceId, Specification, VolumeKind, without_error_number};
 use uuid::Uuid;
 
@@ -19,11 +20,13 @@ pub(super) async fn run(context: &Context, request: Fetch) -> Result<()> {
     // The start creates these folders.
     spec.volumes.retain(|mount| !mount.create);
     let runtime = folder::usable_runtime(context, spec.runtime)?;
+    let images = wire::images(request.images)?;
     let workload = Workload {
         instance: InstanceId(Uuid::nil()),
         deployment: DeploymentId(Uuid::nil()),
         generation: Generation::default(),
-        stored_image: context.blobs.image(&spec.namespace, &spec.image, &wire::images(request.images)?),
+        stored_image: context.blobs.image(&spec.namespace, &spec.image, &images),
+        image_copy: context.blobs.image(&spec.namespace, COPY_KEY, &images),
         exact_image: false,
         spec: Arc::new(spec),
         environment: BTreeMap::new(),

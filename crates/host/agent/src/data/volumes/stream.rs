@@ -8,7 +8,7 @@ use ring_runtime::{ExecSession, RuntimeError, StoredVolume};
 
 use super::job::Job;
 use super::pipe::Input;
-use super::{INCOMPLETE, Result, backup, copy, fetch, job, key, stored};
+use super::{INCOMPLETE, Result, backup, copy, fetch, image, job, key, stored};
 use crate::context::Context;
 use crate::instance::instances::Instances;
 
@@ -35,5 +35,6 @@ pub(super) fn run(job: &Job, input: Input, request: VolumeStream) -> Result<()> 
         Work::List(repository) => backup::list(job, &repository),
         Work::Forget(forget) => backup::forget(job, forget),
         Work::Fetch(fetch) => job.wait(fetch::run(&job.context, fetch))?,
+        Work::SendImage(request) => image::send(job, &request),
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::future::OptionFuture;
 use ring_runtime::{ImageStore, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredImage, Workload, now};
+use ring_types::StartFailure::{ImageNotFound, ImagePull};
 use ring_types::{PullPolicy, RuntimeKind};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -35,12 +36,25 @@ impl Call {
 impl Disks {
     /// Calls [`Runtime::prepare`]. If the disk is full, it deletes unused images and tries once more.
     pub(crate) async fn prepare(&self, runtime: &dyn Runtime, workload: &Workload) -> Result<Prepared, RuntimeError> {
-        self.with_image(Call::Prepare, runtime, workload).await
+        self.with_image_or_copy(Call::Prepare, runtime, workload).await
     }
 
     /// The same for [`Runtime::fetch_image`].
     pub(crate) async fn fetch_image(&self, runtime: &dyn Runtime, workload: &Workload) -> Result<Prepared, RuntimeError> {
-        self.with_image(Call::FetchImage, runtime, workload).await
+        self.with_image_or_copy(Call::FetchImage, runtime, workload).await
+    }
+
+    async fn with_image_or_copy(&self, call: Call, runtime: &dyn Runtime, workload: &Workload) -> Result<Prepared, RuntimeError> {
+        let refused = match self.with_image(call, runtime, workload).await {
+            Err(error) if matches!(error.kind, RuntimeErrorKind::Start(ImagePull | ImageNotFound)) => error,
+            result => return result,
+        };
+        let Some(copy) = workload.image_copy.clone() else { return Err(refused) };
+        tracing::warn!(error = %refused, "cannot pull the image, using the copy of the control nodes");
+        let with_copy = Workload { stored_image: Some(copy), ..workload.clone() };
+        let result = Box::pin(self.with_image(call, runtime, &with_copy)).await;
+        result
+            .map_err(|error| RuntimeError::new(error.kind, format!("{}; its copy fails too: {}", refused.message, error.message)))
     }
 
     async fn with_image(&self, call: Call, runtime: &dyn Runtime, workload: &Workload) -> Result<Prepared, RuntimeError> {

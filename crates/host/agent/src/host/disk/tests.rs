@@ -55,6 +55,10 @@ impl Engine {
 
 #[async_trait]
 impl ImageStore for Engine {
+    async fn export_image(&self, _: &StoredImage) -> Result<ring_runtime::BlobStream, RuntimeError> {
+        unreachable!("a clean-up exports nothing")
+    }
+
     fn directories(&self) -> Vec<PathBuf> {
         vec!["/engine".into()]
     }
@@ -182,6 +186,7 @@ impl Run {
             network: None,
             hostname: None,
             stored_image: None,
+            image_copy: None,
             exact_image: false,
             data: Default::default(),
         };

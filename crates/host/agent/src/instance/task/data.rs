@@ -36,6 +36,7 @@ impl InstanceTask {
             registry: self.grant.registry.clone(),
             image_digest: assignment.image_digest.clone(),
             stored_image: self.context.blobs.image(&assignment.spec.namespace, &assignment.spec.image, &self.grant.images),
+            image_copy: self.context.blobs.image(&assignment.spec.namespace, ring_types::image::COPY_KEY, &self.grant.images),
             exact_image: assignment.exact_image,
             volume_ids: self.grant.volume_ids.clone(),
             data: ExistingData {

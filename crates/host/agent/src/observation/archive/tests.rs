@@ -69,6 +69,7 @@ impl Node {
             network: None,
             hostname: None,
             stored_image: None,
+            image_copy: None,
             exact_image: false,
             data: Default::default(),
         };

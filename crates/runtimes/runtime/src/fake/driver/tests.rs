@@ -29,6 +29,7 @@ fn workload() -> Workload {
         hostname: None,
         exact_image: false,
         stored_image: None,
+        image_copy: None,
     }
 }
 
