@@ -5,6 +5,7 @@ mod host_changes;
 mod host_setup;
 mod machine;
 mod micro_vms;
+mod other_software;
 mod reboots;
 mod service;
 mod upgrade;

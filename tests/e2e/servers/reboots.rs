@@ -134,6 +134,22 @@ fn an_interrupted_job_is_never_completed() {
         assert_eq!(result(server, name), json!(["failed", "host_restarted", null]));
     }
     a_job_can_finish_during_the_drain_of_a_shutdown(server);
+    a_worker_keeps_its_files_in_a_user_namespace(server);
+}
+
+/// Docker refuses all uploads there, because ring mounts the settings of the resolver from `/run`.
+fn a_worker_keeps_its_files_in_a_user_namespace(server: &Server) {
+    let script =
+        "echo x >>/starts; echo starts $(grep -c x /starts) $FROM; [ $(grep -c x /starts) -ge 3 ] || exit 1; exec sleep 9999";
+    let image = ring_testkit::lab::IMAGE;
+    let service = json!({ "image": image, "restart": "always", "environment": { "FROM": "compose" }, "volumes": ["/cache"],
+        "command": ["sh", "-c", script.replace('$', "$$")], "stop_grace_period": "1s" });
+    server.write("files/compose.yaml", &json!({ "services": { "counter": service } }).to_string()).unwrap();
+    server.ok("ring apply --detach -f files/compose.yaml").unwrap();
+    eventually(SOON, "the third start", || Ok(server.ok("ring logs files/counter")?.contains("starts 3 compose").then_some(())))
+        .unwrap();
+    server.ok("ring rm files/counter --delete-data").unwrap();
+    eventually(SOON, "the end of its images", || Ok(server.ok("docker images -q ring-files")?.is_empty().then_some(()))).unwrap();
 }
 
 fn a_job_can_finish_during_the_drain_of_a_shutdown(server: &Server) {

@@ -37,7 +37,7 @@ pub use docker_programs::docker_path;
 pub use faulty_disk::{FaultyDisk, PowerLoss};
 pub use firewall::Firewalls;
 pub use host::Host;
-pub use server::{SERVER_TIME, Server, ServerKind, server_image};
+pub use server::{SERVER_TIME, Server, ServerKind, server_image, server_image_with};
 pub use slow::SlowConnection;
 pub use support::{has_programs, unsupported};
 

@@ -50,12 +50,17 @@ pub struct Server {
 
 /// The root file system of servers. None if this machine cannot run them, which the output of the test then says.
 pub fn server_image(kind: ServerKind) -> Option<PathBuf> {
+    server_image_with(kind, "")
+}
+
+/// Like [`server_image`], with further Debian packages, separated by commas.
+pub fn server_image_with(kind: ServerKind, packages: &str) -> Option<PathBuf> {
     let program = if kind == ServerKind::Container { "systemd-nspawn" } else { "qemu-system-x86_64" };
     if !ring_guard::has(&[Need::Mounts, Need::Networks, Need::Cgroups, Need::Program(program), Need::Program("ssh")]) {
         return None;
     }
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../scripts/lib/install-server");
-    let built = run_within(Command::new(script), SERVER_TIME).and_then(Outcome::ok);
+    let built = run_within(command(&script.display().to_string(), [packages]), SERVER_TIME).and_then(Outcome::ok);
     built.map(PathBuf::from).map_err(|error| ring_guard::skip(format!("no image for servers: {error:#}"))).ok()
 }
 
