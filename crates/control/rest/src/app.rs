@@ -14,7 +14,6 @@ use tokio_util::sync::CancellationToken;
 use super::audit::AuditRecorder;
 use super::auth::{LastUsedRecorder, LoginLimiter, Passwords};
 use super::limit::{Backlog, CallerLimiter, CallerLimits};
-use crate::digest::Digest;
 use crate::metrics::Collector;
 use crate::oidc::Issuers;
 use crate::rejection_metrics::RejectionMetrics;
@@ -73,7 +72,6 @@ pub struct AppParts {
 pub(super) struct AppData {
     pub(super) parts: AppParts,
     pub(super) metrics: Collector,
-    digest: Digest,
     pub(super) passwords: Passwords,
     pub(super) login_limiter: LoginLimiter,
     pub(super) issuers: Issuers,
@@ -96,7 +94,6 @@ impl App {
         let inner = AppData {
             parts,
             metrics: Collector::default(),
-            digest: Digest::default(),
             passwords: Passwords::default(),
             login_limiter: LoginLimiter::default(),
             issuers: Issuers::default(),
@@ -132,10 +129,6 @@ impl App {
 
     pub(super) fn metrics(&self) -> &Collector {
         &self.inner.metrics
-    }
-
-    pub(super) fn digest(&self) -> &Digest {
-        &self.inner.digest
     }
 
     pub(super) fn login_limiter(&self) -> &LoginLimiter {

@@ -15,7 +15,6 @@ mod clock;
 mod commit;
 mod conditional;
 mod dashboard;
-mod digest;
 mod error;
 mod format_check;
 mod http_server;

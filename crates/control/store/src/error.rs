@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use ring_types::{ClusterId, DataFormat, MemberId};
+use ring_types::{ClusterId, ClusterIncarnation, DataFormat, MemberId};
 
 /// The store cannot start, or it has stopped permanently.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -70,6 +70,18 @@ pub enum StoreError {
         path: PathBuf,
         /// The damage.
         cause: String,
+    },
+    /// The member has another history than the cluster, and needs [`crate::Store::set_aside`].
+    #[error("this control node has another history than the cluster: {cause}")]
+    Diverged {
+        /// The evidence.
+        cause: String,
+    },
+    /// A recovery has kept this member, which needs [`crate::Store::set_aside`].
+    #[error("the cluster was recovered, and continues with generation {generation}")]
+    Superseded {
+        /// The new incarnation.
+        generation: ClusterIncarnation,
     },
     /// A disk operation failed.
     #[error("cannot {action} {path}: {cause}")]

@@ -46,6 +46,15 @@ pub struct PeerStatus {
     pub last_ack: Option<Duration>,
 }
 
+/// How a member differs from this one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Difference {
+    /// It has another state at the same revision.
+    OtherState,
+    /// It had another state than the cluster, and keeps that in this file.
+    Saved(String),
+}
+
 /// The data format of the program of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberVersion {

@@ -1,16 +1,20 @@
 //! The public handle of the store.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use ring_proto::raft::v1::raft_service_server::RaftServiceServer;
 use ring_proto::raft::v1::upgrade_service_server::UpgradeServiceServer;
 use ring_state::{Command, Reply, State};
 use ring_types::{MemberId, RequestId, Revision, Timestamp};
 use tokio::sync::watch;
+use tokio::task::JoinError;
 
 use crate::disk::identity::{self, DataDir};
+use crate::history::abstention;
 use crate::raft::members::MemberChange;
 use crate::raft::replica::Replica;
 use crate::raft::types::Peer;
@@ -19,8 +23,8 @@ use crate::transport::peers::MESSAGE_LIMIT;
 use crate::transport::service::RaftEndpoint;
 use crate::upgrade::service::{Source, UpgradeEndpoint};
 use crate::{
-    Identity, Leadership, MemberError, MemberVersion, PeerConnector, ProposeError, ReadError, StoreConfig, StoreError,
-    StoreStatus, Upgrade, Watch,
+    Difference, Identity, Leadership, MarkCheck, MemberError, MemberVersion, PeerConnector, ProposeError, ReadError, StoreConfig,
+    StoreError, StoreStatus, Upgrade, Watch,
 };
 
 /// The result of a committed and applied command.
@@ -129,6 +133,54 @@ impl Store {
         let (state, last) = self.replica.view.state_with_position();
         let last = last.ok_or_else(|| io::Error::other("this control node has no state yet"))?;
         write_backup(out, &self.replica.config.cipher, &state, last, at, release)
+    }
+
+    /// The digest of a state of this member, which is the same on all members.
+    ///
+    /// # Errors
+    /// If the computation has panicked.
+    pub async fn digest(&self, state: State) -> Result<[u8; 32], JoinError> {
+        self.replica.comparison.digest_of(state).await
+    }
+
+    /// The result of the last comparison of digests, which takes place every few seconds.
+    pub fn differences(&self) -> BTreeMap<MemberId, Difference> {
+        self.replica.comparison.differences()
+    }
+
+    /// Names the last applied command. Only a control node can read it.
+    pub fn mark(&self) -> Vec<u8> {
+        self.replica.mark()
+    }
+
+    /// Whether the cluster still has the entry of a [`Self::mark`].
+    ///
+    /// # Errors
+    /// [`ReadError::NoQuorum`] if this member lacks the entry, and no leader answers.
+    pub async fn check_mark(&self, mark: &[u8]) -> Result<MarkCheck, ReadError> {
+        Box::pin(self.replica.check_mark(mark)).await
+    }
+
+    /// Whether another member has led since the start of this one.
+    pub fn has_followed(&self) -> bool {
+        self.replica.leader_contact.has_followed.load(Ordering::Relaxed)
+    }
+
+    /// Records that a stopped member lacks entries that it has acknowledged. It votes again when it has them.
+    ///
+    /// # Errors
+    /// If the directory cannot be written.
+    pub fn abstain(data_dir: &Path) -> Result<(), StoreError> {
+        abstention::begin(data_dir)
+    }
+
+    /// Saves the state as a snapshot file and empties the store, after [`Self::shutdown`]. At its next start, the member gets
+    /// the state of the cluster. The call blocks.
+    ///
+    /// # Errors
+    /// If the directory cannot be written. Nothing is deleted before the state is saved.
+    pub fn set_aside(&self) -> Result<(), StoreError> {
+        self.replica.set_aside()
     }
 
     /// The local state and all later changes.

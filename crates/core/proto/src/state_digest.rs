@@ -1,7 +1,6 @@
 //! The digest with which operators compare control nodes. It detects faults, and does not resist an attacker who chooses rows.
 
 use ring_state::{Row, State};
-use ring_types::Revision;
 use sha2::{Digest, Sha256};
 
 use crate::rows;
@@ -25,10 +24,6 @@ impl StateDigest {
         };
         self.last = Some((state.clone(), digest));
         digest
-    }
-
-    pub fn is_at(&self, revision: Revision) -> bool {
-        self.last.as_ref().is_some_and(|(last, _)| last.revision() == revision)
     }
 }
 

@@ -43,9 +43,7 @@ async fn get_cluster_status(Shared(app): Shared<App>, caller: Caller, view: Stat
     let count = |predicate: fn(NodeStatus) -> bool| {
         u32::try_from(view.state.nodes().filter(|n| predicate(n.status)).count()).unwrap_or(u32::MAX)
     };
-    let store = app.store.clone();
-    app.digest().follow(move || store.local_state(), &app.stop);
-    let digest = app.digest().of(view.state.clone()).await.map_err(ApiError::internal)?;
+    let digest = app.store.digest(view.state.clone()).await.map_err(ApiError::internal)?;
     let (authority, authority_rotation) = super::authority::rotation_status(&view.state)?;
     let members = members_of(&view.state, &status);
     let lagging = lagging(&app, &members).await;

@@ -289,6 +289,16 @@ impl Disk {
         written.map_err(|e| storage_error("write to", &self.dir.database(), &e))
     }
 
+    /// Deletes all rows and the log in one write.
+    pub(crate) fn clear(&self, keeps_vote: bool) -> Result<(), StoreError> {
+        let mut batch = WriteBatch::default();
+        self.clear_rows(&mut batch);
+        batch.delete_cf(self.meta(), APPLIED);
+        batch.delete_cf(self.meta(), REPLAY_END);
+        crate::log::put_no_log(self, &mut batch, keeps_vote);
+        self.write(batch).and_then(|()| self.flush()).map_err(|e| storage_error("write to", &self.dir.database(), &e))
+    }
+
     /// Rewrites all files, because deleted values of an earlier format are readable in them.
     fn drop_deleted(&self) -> std::io::Result<()> {
         let families = FAMILIES.map(|(name, ..)| self.family(name));

@@ -74,6 +74,10 @@ impl LogStore {
         Ok(Self { reader: LogReader { disk, summary: Arc::new(Mutex::new(known)) }, flusher })
     }
 
+    pub(crate) fn reader(&self) -> LogReader {
+        self.reader.clone()
+    }
+
     fn summary(&self) -> MutexGuard<'_, LogSummary> {
         self.reader.summary.lock()
     }
@@ -163,7 +167,20 @@ pub(crate) fn put_empty_log(disk: &Disk, batch: &mut WriteBatch, upto: &LogId, v
     batch.put_cf(disk.meta(), VOTE, codec::vote_to(vote).encode_to_vec());
 }
 
+/// Adds the deletion of the whole log to a batch.
+pub(crate) fn put_no_log(disk: &Disk, batch: &mut WriteBatch, keeps_vote: bool) {
+    batch.delete_range_cf(disk.log(), 0_u64.to_be_bytes(), u64::MAX.to_be_bytes());
+    batch.delete_cf(disk.meta(), PURGED);
+    if !keeps_vote {
+        batch.delete_cf(disk.meta(), VOTE);
+    }
+}
+
 impl LogReader {
+    pub(crate) fn is_purged(&self, index: u64) -> bool {
+        self.summary.lock().purged.is_some_and(|purged| index <= purged.index)
+    }
+
     /// Returns the entries of `start..end`: at least one, and at most about `limit` bytes.
     async fn read(&self, start: u64, end: u64, limit: usize) -> io::Result<Vec<Entry>> {
         if let Some(entries) = self.summary.lock().read_cached(start, end, limit) {
@@ -253,7 +270,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn get_log_reader(&mut self) -> LogReader {
-        self.reader.clone()
+        self.reader()
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {

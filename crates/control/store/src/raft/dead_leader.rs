@@ -3,6 +3,7 @@
 //! See docs/design/raft.md#dead-leader.
 
 use std::cmp::Reverse;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -41,6 +42,8 @@ pub(crate) struct LeaderContact {
     /// The term whose leader accepts no connections.
     blocked_term: Mutex<Option<u64>>,
     closed: Notify,
+    /// A leader has sent a message to this process.
+    pub(crate) has_followed: AtomicBool,
 }
 
 impl LeaderContact {
@@ -50,12 +53,14 @@ impl LeaderContact {
             failed_term: Mutex::default(),
             blocked_term: Mutex::default(),
             closed: Notify::new(),
+            has_followed: AtomicBool::new(false),
         })
     }
 
     pub(crate) fn record_message(&self) {
         *self.last_message.lock() = Instant::now();
         *self.failed_term.lock() = None;
+        self.has_followed.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn last_message(&self) -> Instant {
@@ -190,7 +195,7 @@ impl Replica {
         let (me, metrics) = (node_id(self.config.member), self.metrics());
         let leader = metrics.current_leader?;
         let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
-        voters.iter().find(|id| **id == me)?;
+        voters.iter().find(|id| **id == me && !self.abstains())?;
         let mut agreed_at = None;
         loop {
             let others = voters.iter().filter(|id| ![me, leader].contains(id));

@@ -16,7 +16,10 @@ use crate::disk::Disk;
 use crate::disk::failure::Failure;
 use crate::disk::flush::{FlushTimer, Flusher};
 use crate::disk::identity::DataDir;
-use crate::log::LogStore;
+use crate::history::abstention;
+use crate::history::comparison::{self, Comparison};
+use crate::lock::Mutex;
+use crate::log::{LogReader, LogStore};
 use crate::raft::dead_leader::{self, LeaderContact};
 use crate::raft::stalled_disk;
 use crate::raft::types::{DataMetrics, Metrics, Peer, Raft, ServerMetrics, Types, index_of, node_id};
@@ -46,6 +49,11 @@ pub(crate) struct Replica {
     pub(crate) failure: Failure,
     pub(crate) time: ClusterTime,
     pub(crate) leader_contact: Arc<LeaderContact>,
+    /// None after the stop, because a reader keeps the database open.
+    pub(crate) log: Mutex<Option<LogReader>>,
+    pub(crate) comparison: Comparison,
+    /// See [`abstention`].
+    pub(crate) abstains: AtomicBool,
     closed: watch::Receiver<()>,
     stopping: Arc<AtomicBool>,
 }
@@ -84,7 +92,7 @@ fn open(
     Ok(LoadedParts { log, flush_timer, machine, view, snapshots, closed })
 }
 
-fn raft_config(config: &StoreConfig) -> Result<Arc<Config>, StoreError> {
+fn raft_config(config: &StoreConfig, abstains: bool) -> Result<Arc<Config>, StoreError> {
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let (election_timeout_min, election_timeout_max) = election_timeouts(&config.timing);
     let raft = Config {
@@ -93,6 +101,9 @@ fn raft_config(config: &StoreConfig) -> Result<Arc<Config>, StoreError> {
         election_timeout_min: millis(election_timeout_min),
         election_timeout_max: millis(election_timeout_max),
         enable_pre_vote: Some(true),
+        enable_elect: !abstains,
+        // A member can return with an older or an emptied store.
+        allow_log_reversion: Some(true),
         // A restarted leader needs a new election. Its rows on disk can be older than the state that clients have read.
         enable_leader_restore: Some(false),
         max_payload_entries: 1024,
@@ -122,7 +133,8 @@ impl Replica {
         config: StoreConfig,
         connector: Arc<dyn PeerConnector>,
     ) -> Result<Arc<Self>, StoreError> {
-        let raft_config = raft_config(&config)?;
+        let abstains = abstention::applies(&config.data_dir);
+        let raft_config = raft_config(&config, abstains)?;
         let failure = Failure::new();
         let (own_config, reports) = (config.clone(), failure.clone());
         let opened = tokio::task::spawn_blocking(move || {
@@ -143,10 +155,12 @@ impl Replica {
         let peers = Peers::new(config.member, (config.cluster, generation), connector, Arc::clone(&opened.view));
         let me = node_id(config.member);
         let network = Network { me, peers: Arc::clone(&peers), reply_timeout: config.timing.election_max };
+        let log = opened.log.reader();
         let raft = Raft::new(me, raft_config, network, opened.log, opened.machine).await;
         let raft = match raft {
             Ok(raft) => raft,
             Err(error) => {
+                drop(log);
                 wait_closed(opened.closed).await;
                 return Err(match error {
                     RaftError::Fatal(fatal) => stop_error(&failure, &fatal),
@@ -169,12 +183,27 @@ impl Replica {
             failure,
             time: ClusterTime::default(),
             leader_contact: LeaderContact::new(),
+            log: Mutex::new(Some(log)),
+            comparison: Comparison::default(),
+            abstains: AtomicBool::new(abstains),
             closed: opened.closed,
             stopping,
         });
-        tokio::spawn(dead_leader::run(Arc::downgrade(&replica), replica.leadership.clone()));
-        tokio::spawn(stalled_disk::run(Arc::downgrade(&replica), opened.flush_timer));
+        replica.spawn_watches(opened.flush_timer);
         Ok(replica)
+    }
+
+    fn spawn_watches(self: &Arc<Self>, flush_timer: FlushTimer) {
+        tokio::spawn(dead_leader::run(Arc::downgrade(self), self.leadership.clone()));
+        tokio::spawn(stalled_disk::run(Arc::downgrade(self), flush_timer));
+        tokio::spawn(comparison::run(Arc::downgrade(self)));
+        if self.abstains() {
+            tokio::spawn(abstention::end_when_current(Arc::downgrade(self)));
+        }
+    }
+
+    pub(crate) fn abstains(&self) -> bool {
+        self.abstains.load(Ordering::Relaxed)
     }
 
     /// Creates a cluster with this member.
@@ -187,7 +216,7 @@ impl Replica {
     /// The only voter of a cluster starts its election without a timeout, because no other member can win.
     pub(crate) async fn elect_single_voter(&self) -> Result<(), StoreError> {
         let voters: Vec<u64> = self.metrics().membership_config.voter_ids().collect();
-        if voters == [node_id(self.config.member)] {
+        if voters == [node_id(self.config.member)] && !self.abstains() {
             self.raft.trigger().elect(false).await.map_err(|fatal| self.fatal(&fatal))?;
         }
         Ok(())
@@ -246,6 +275,7 @@ impl Replica {
             tracing::warn!(%error, "replication did not stop cleanly");
         }
         self.view.close();
+        self.log.lock().take();
         self.peers.disconnect_all();
         if !wait_closed(self.closed.clone()).await {
             tracing::warn!(path = %self.config.data_dir.display(), "the data directory is still in use after the shutdown");

@@ -50,7 +50,7 @@ impl Replica {
         }
     }
 
-    async fn own_read_index(&self, deadline: Instant) -> Result<u64, AttemptError<ReadError>> {
+    pub(crate) async fn own_read_index(&self, deadline: Instant) -> Result<u64, AttemptError<ReadError>> {
         match timeout_at(deadline, self.raft.get_read_linearizer(ReadPolicy::ReadIndex)).await {
             Ok(Ok(linearizer)) => Ok(linearizer.read_log_id().index()),
             Ok(Err(RaftError::Fatal(fatal))) => Err(AttemptError::Permanent(self.fatal(&fatal).into())),

@@ -292,6 +292,7 @@ mod tests {
             remains: ring_state::Remains::default(),
             dns_zones: Vec::new(),
             drill: None,
+            halt: None,
         };
         let namespace = |n: u32| {
             let name = format!("ns{n}").parse().unwrap();

@@ -1,4 +1,4 @@
-//! Recovery of a cluster with one member, from a backup or from the data of a stopped member.
+//! Recovery of a cluster, from a backup or from the data of a stopped member.
 //!
 //! All log entries of a stopped member are applied, because they may have been acknowledged. The log itself is deleted. The
 //! numbers of new entries start far above those of the previous incarnation, so that no revision is used twice.
@@ -7,13 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use ring_state::{Command, Entry, Reply, State};
+use ring_state::{Command, Entry, MemberState, Reply, State};
 use ring_support::files::missing_ok;
 use ring_types::{ClusterId, MemberId, RequestId, Revision, Timestamp};
 
 use crate::disk::Disk;
 use crate::disk::failure::Failure;
 use crate::disk::identity::{DataDir, storage_error as disk_error};
+use crate::history::abstention;
 use crate::raft::types::{LogId, Membership, Peer, StoredMembership, Vote, log_id, node_id};
 use crate::upgrade::files::remove_folder;
 use crate::upgrade::stored::{self, StoredData};
@@ -28,6 +29,7 @@ pub struct OfflineStore {
     owner: Identity,
     last: LogId,
     term: u64,
+    membership: StoredMembership,
     /// The state after all entries of the log.
     pub state: State,
 }
@@ -42,8 +44,8 @@ impl OfflineStore {
         let owner = dir.claim(cluster, member)?;
         let (dir, data) = stored::read(dir, owner)?;
         let empty = || StoreError::Damaged { path: data_dir.to_owned(), cause: "the log is empty".to_owned() };
-        let StoredData { state, last, term, .. } = data.ok_or_else(empty)?;
-        Ok(Self { dir, owner, last, term, state })
+        let StoredData { state, last, term, membership } = data.ok_or_else(empty)?;
+        Ok(Self { dir, owner, last, term, membership, state })
     }
 
     /// Term and index of the last log entry.
@@ -51,7 +53,8 @@ impl OfflineStore {
         (self.last.leader_id.term, self.last.index)
     }
 
-    /// Turns this member into a cluster of its own. `commands` are the first log entries.
+    /// Begins a new incarnation with `commands` as its first log entries. This member is the only one, unless these keep the
+    /// others, which then take its state.
     ///
     /// # Errors
     /// [`StoreError::Bootstrap`] if a command is rejected. Nothing has changed then.
@@ -60,9 +63,12 @@ impl OfflineStore {
         // The snapshots belong to the previous incarnation. The rows do not need them if the process ends here.
         let snapshots = self.dir.snapshots();
         missing_ok(fs::remove_dir_all(&snapshots)).map_err(|e| disk_error("remove", &snapshots, &e))?;
+        abstention::cancel(self.dir.root())?;
         let peer = Peer { name: name.to_owned(), address: address.to_owned() };
+        let has_others = begun.state.members().any(|one| one.id != self.owner.member && one.state != MemberState::Removed);
+        let membership = if has_others { self.membership.membership().clone() } else { alone(self.owner.member, peer)? };
         let disk = Disk::open(self.dir, Failure::new())?;
-        begun.write(&disk, self.term, self.owner.member, peer)?;
+        begun.write(&disk, self.term, self.owner.member, membership)?;
         // The rows name their format, so after a crash here the next start only upgrades the directory.
         remove_folder(disk.dir().root())?;
         disk.dir().set_current_format(self.owner)
@@ -81,8 +87,13 @@ pub fn restore_backup(config: &StoreConfig, backup: Backup, commands: Vec<Comman
     let begun = InitialState::new(backup.state, backup.last, commands, at)?;
     let disk = Disk::open(dir, Failure::new())?;
     let peer = Peer { name: config.name.clone(), address: config.address.clone() };
-    begun.write(&disk, 0, config.member, peer)?;
+    begun.write(&disk, 0, config.member, alone(config.member, peer)?)?;
     DataDir::finish_cluster(&config.data_dir)
+}
+
+fn alone(me: MemberId, peer: Peer) -> Result<Membership, StoreError> {
+    let membership = Membership::new(vec![BTreeSet::from([node_id(me)])], BTreeMap::from([(node_id(me), peer)]));
+    membership.map_err(|e| StoreError::Bootstrap { cause: e.to_string() })
 }
 
 /// The first state of a new incarnation.
@@ -106,11 +117,9 @@ impl InitialState {
     }
 
     /// Writes all data in one batch.
-    fn write(self, disk: &Disk, term: u64, me: MemberId, peer: Peer) -> Result<(), StoreError> {
+    fn write(self, disk: &Disk, term: u64, me: MemberId, membership: Membership) -> Result<(), StoreError> {
         let term = term.max(self.term) + 1;
         let (me, last) = (node_id(me), log_id(term, self.index));
-        let membership = Membership::new(vec![BTreeSet::from([me])], BTreeMap::from([(me, peer)]));
-        let membership = membership.map_err(|e| StoreError::Bootstrap { cause: e.to_string() })?;
         disk.replace_all(&self.state, &last, &StoredMembership::new(Some(last), membership), &Vote::new(term, me))
     }
 }

@@ -17,6 +17,7 @@ use rocksdb::WriteBatch;
 use crate::Committed;
 use crate::disk::flush::Flusher;
 use crate::disk::{Disk, Loaded};
+use crate::history::marks::mark_of;
 use crate::raft::types::{EncodedEntry, Entry, EntryReply, LogId, SnapshotMeta, StoredMembership, Types};
 use crate::snapshot::{SnapshotBuilder, SnapshotFile, Snapshots, read_snapshot};
 use crate::state::row_writer::RowWriter;
@@ -26,6 +27,8 @@ use crate::state::view::View;
 const MAX_BATCH: usize = 1024;
 /// A batch also ends after this time, because the heartbeats of Raft need the same thread.
 const MAX_BATCH_TIME: Duration = Duration::from_millis(20);
+/// The first state in each period of this length is a checkpoint. The time is part of the state, so all members select the same.
+const CHECKPOINT_MILLIS: i64 = 5000;
 
 /// Rows, view and snapshots of one member.
 pub(crate) struct StateMachine {
@@ -46,6 +49,7 @@ struct PendingBatch {
     answers: Vec<(ApplyResponder<Types>, EntryReply)>,
     entries: usize,
     revokes_access: bool,
+    last_command: Option<EncodedEntry>,
 }
 
 impl StateMachine {
@@ -73,7 +77,12 @@ impl StateMachine {
         // Never skip an unreadable entry. Otherwise the states of the members would differ.
         let entry = ring_state::Entry::decode(&command.0)
             .map_err(|e| self.disk.damaged(format!("this release cannot read log entry {index}: {e}")))?;
+        let period = self.state.clock().0 / CHECKPOINT_MILLIS;
         let applied = self.state.apply(Revision(index), &entry);
+        if self.state.clock().0 / CHECKPOINT_MILLIS != period {
+            self.view.set_checkpoint(self.state.clone());
+        }
+        round.last_command = Some(command.clone());
         round.revokes_access |= entry.command.revokes_access();
         round.changed.extend(applied.rows);
         Ok(EntryReply(Some(Committed { revision: applied.revision, reply: applied.reply })))
@@ -81,7 +90,7 @@ impl StateMachine {
 
     /// Publishes the new state and then sends the replies.
     async fn commit(&mut self, round: PendingBatch) -> io::Result<()> {
-        let PendingBatch { mut changed, answers, entries, revokes_access } = round;
+        let PendingBatch { mut changed, answers, entries, revokes_access, last_command } = round;
         if entries == 0 {
             return Ok(());
         }
@@ -96,6 +105,9 @@ impl StateMachine {
         if revokes_access || changed.iter().any(|key| matches!(key, RowKey::Meta)) {
             Arc::clone(&self.rows).write().await?;
             self.flusher.sync().await?;
+        }
+        if let Some(command) = last_command {
+            self.view.set_mark(mark_of(self.state.revision().0, &command.0, self.state.clock()));
         }
         self.view.publish(&self.state, self.applied, changed.into());
         for (responder, answer) in answers {

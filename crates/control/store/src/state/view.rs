@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use ring_proto::raft::v1::Mark;
 use ring_state::{RowKey, State};
 use ring_types::Timestamp;
 use tokio::sync::broadcast;
@@ -24,6 +25,10 @@ struct AppliedState {
 pub(crate) struct View {
     state: ArcSwap<AppliedState>,
     applied: AppliedIndex,
+    /// The last applied command.
+    mark: Mutex<Option<Mark>>,
+    /// A state that all members select for their comparison.
+    checkpoint: Mutex<Option<State>>,
     // None after the store has stopped. Dropping the sender ends all watches.
     changes: Mutex<Option<broadcast::Sender<Update>>>,
 }
@@ -33,6 +38,8 @@ impl View {
         Arc::new(Self {
             state: ArcSwap::from_pointee(AppliedState { state, last }),
             applied: AppliedIndex::new(index_of(last.as_ref())),
+            mark: Mutex::default(),
+            checkpoint: Mutex::default(),
             changes: Mutex::new(Some(broadcast::channel(CHANGES_KEPT).0)),
         })
     }
@@ -68,6 +75,26 @@ impl View {
     pub(crate) fn state_with_position(&self) -> (State, Option<LogId>) {
         let published = self.state.load();
         (published.state.clone(), published.last)
+    }
+
+    pub(crate) fn position(&self) -> Option<LogId> {
+        self.state.load().last
+    }
+
+    pub(crate) fn mark(&self) -> Option<Mark> {
+        *self.mark.lock()
+    }
+
+    pub(crate) fn set_mark(&self, mark: Mark) {
+        *self.mark.lock() = Some(mark);
+    }
+
+    pub(crate) fn set_checkpoint(&self, state: State) {
+        *self.checkpoint.lock() = Some(state);
+    }
+
+    pub(crate) fn take_checkpoint(&self) -> Option<State> {
+        self.checkpoint.lock().take()
     }
 
     /// Time of the latest log entry.

@@ -51,7 +51,7 @@ pub(crate) type Client = RaftServiceClient<Channel>;
 pub(crate) struct Peers {
     me: MemberId,
     cluster: ClusterId,
-    generation: ClusterIncarnation,
+    pub(crate) generation: ClusterIncarnation,
     connector: Arc<dyn PeerConnector>,
     channels: Mutex<HashMap<(u64, ChannelKind), (String, Channel)>>,
     /// The local state with the stored addresses.
@@ -191,6 +191,25 @@ impl Peers {
         }
         let from = get(FROM).parse().map_err(|_| Status::invalid_argument("the request does not name its sender"))?;
         Ok(MemberId(from))
+    }
+
+    /// The incarnation of a request for this member, if it replaces its own. Only a recovery that keeps the members sends those.
+    /// Among two recoveries at once, the one that has elected a leader wins.
+    pub(crate) fn later_incarnation(&self, envelope: &MetadataMap, is_from_leader: bool) -> Option<ClusterIncarnation> {
+        let get = |name: &str| envelope.get(name)?.to_str().ok();
+        let generation: ClusterIncarnation = get(GENERATION)?.parse().ok()?;
+        let is_rival = generation != self.generation && generation.number() == self.generation.number();
+        let is_later = generation.number() > self.generation.number() || (is_rival && is_from_leader);
+        (is_later && get(CLUSTER)? == self.cluster.to_string() && get(TO)? == with_format(self.me.0)).then_some(generation)
+    }
+
+    /// None if the member does not respond in time.
+    pub(crate) async fn compare(&self, id: u64, address: &str) -> Option<wire::CompareReply> {
+        let reply = async {
+            let mut client = self.client(id, address, ChannelKind::Control).await.ok()?;
+            client.compare(self.addressed_request(id, wire::CompareRequest {})).await.ok()
+        };
+        timeout(PING, reply).await.ok().flatten().map(tonic::Response::into_inner)
     }
 
     /// Voters that do not respond.

@@ -15,9 +15,10 @@ use ring_proto::raft::v1::raft_service_server::RaftService;
 use ring_types::{DataFormat, MemberId};
 use tokio::fs::File;
 use tokio::io::AsyncWriteExt;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::StoreError;
 use crate::raft::codec::{CodecError, log_id_from, log_id_to, vote_from, vote_request_from, vote_to};
 use crate::raft::dead_leader::LeaderConnection;
 use crate::raft::replica::Replica;
@@ -49,12 +50,27 @@ impl RaftEndpoint {
     }
 
     fn check_request<T>(&self, request: Request<T>) -> Result<T, Status> {
+        self.check_incarnation(&request, false);
         let from = self.replica.peers.check_headers(request.metadata())?;
         check_sender(from, request)
     }
 
+    fn check_incarnation<T>(&self, request: &Request<T>, is_from_leader: bool) {
+        if let Some(generation) = self.replica.peers.later_incarnation(request.metadata(), is_from_leader) {
+            self.replica.failure.report(StoreError::Superseded { generation });
+        }
+    }
+
     fn read_vote_request(&self, request: Request<wire::VoteRequest>) -> Result<VoteRequest<Types>, Status> {
-        vote_request_from(self.check_request(request)?).map_err(|e| malformed(&e))
+        vote_request_from(self.check_election(request)?).map_err(|e| malformed(&e))
+    }
+
+    fn check_election<T>(&self, request: Request<T>) -> Result<T, Status> {
+        let message = self.check_request(request)?;
+        if self.replica.abstains() {
+            return Err(Status::failed_precondition("this control node has lost entries, and votes when it has them again"));
+        }
+        Ok(message)
     }
 
     async fn receive(&self, stream: &mut Streaming<wire::SnapshotPiece>, path: PathBuf) -> Result<Vote, Status> {
@@ -90,6 +106,7 @@ impl RaftEndpoint {
         if header.last_log.is_none_or(|last| last.leader_id.term > vote.leader_id.term) {
             return Err(Status::invalid_argument("the snapshot has a later term than its sender"));
         }
+        self.replica.check_leader_log(&vote, header.last_log.into_iter())?;
         let snapshot = SnapshotOf::<Types, _> { meta: header.meta(), snapshot: file };
         let response = self.replica.raft.install_full_snapshot(vote, snapshot).await.map_err(|e| stopped(&e))?;
         Ok(response.vote)
@@ -141,9 +158,11 @@ impl RaftService for RaftEndpoint {
 
     async fn append_stream(&self, request: Request<Streaming<wire::AppendRequest>>) -> Reply<Self::AppendStreamStream> {
         let connection = LeaderConnection(Arc::clone(&self.replica.leader_contact));
-        let requests = self.check_request(request)?.scan(connection, |connection, message| {
+        let replica = Arc::clone(&self.replica);
+        let requests = self.check_request(request)?.scan(connection, move |connection, message| {
             let message = message.inspect(|_| connection.0.record_message());
             let read = message.map_err(|e| e.to_string()).and_then(|m| append_from(m).map_err(|e| e.to_string()));
+            let read = read.and_then(|rpc| replica.check_append(&rpc).map(|()| rpc).map_err(|e| e.to_string()));
             ready(read.inspect_err(|error| tracing::debug!(%error, "an append stream has ended")).ok())
         });
         let results = self.replica.raft.stream_append(requests);
@@ -152,7 +171,9 @@ impl RaftService for RaftEndpoint {
     }
 
     async fn append(&self, request: Request<wire::AppendRequest>) -> Reply<wire::AppendReply> {
+        self.check_incarnation(&request, true);
         let rpc = append_from(self.check_request(request)?).map_err(|e| malformed(&e))?;
+        self.replica.check_append(&rpc)?;
         self.replica.leader_contact.record_message();
         Ok(Response::new(append_reply(&unwrapped(self.replica.raft.append_entries(rpc).await)?)))
     }
@@ -169,7 +190,7 @@ impl RaftService for RaftEndpoint {
 
     async fn transfer_leader(&self, request: Request<wire::TransferRequest>) -> Reply<wire::TransferReply> {
         use wire::transfer_reply::{LogBehind, Refused};
-        let message = self.check_request(request)?;
+        let message = self.check_election(request)?;
         let from = vote_from(message.from).map_err(|e| malformed(&e))?;
         let rpc = TransferLeaderRequest::new(from, message.to, message.last_log.map(log_id_from));
         let result = self.replica.raft.handle_transfer_leader(rpc).await.map_err(|e| stopped(&e))?;
@@ -217,6 +238,18 @@ impl RaftService for RaftEndpoint {
     async fn change_members(&self, request: Request<wire::ChangeMembersRequest>) -> Reply<wire::ChangeMembersReply> {
         let message = self.check_request(request)?;
         Ok(Response::new(self.replica.change_members_for(message).await?))
+    }
+
+    async fn find_entry(&self, request: Request<wire::Mark>) -> Reply<wire::FindEntryReply> {
+        let deadline = Instant::now() + self.replica.config.timing.election_max;
+        let found = self.replica.find_as_leader(self.check_request(request)?, deadline).await;
+        let is_found = found.map_err(|_| Status::failed_precondition("this control node is not the leader"))?;
+        Ok(Response::new(wire::FindEntryReply { is_found }))
+    }
+
+    async fn compare(&self, request: Request<wire::CompareRequest>) -> Reply<wire::CompareReply> {
+        self.check_request(request)?;
+        Ok(Response::new(self.replica.own_digests()))
     }
 
     async fn ping(&self, request: Request<wire::PingRequest>) -> Reply<wire::PingReply> {
