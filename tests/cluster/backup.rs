@@ -150,14 +150,9 @@ fn a_second_restore_of_a_snapshot_gets_the_agents_after_the_step_that_both_logs_
     run_job("first");
 
     restore_and_start();
-    for host in [control, agent] {
-        host.wait_log("give it a higher generation with `ring cluster recover`", IN_TIME).unwrap();
-    }
-    let id = cluster.get_any("/cluster").unwrap()["id"].clone();
-    control.stop().unwrap();
-    control.cli().ok(["cluster", "recover", "--yes-i-know", id.as_str().unwrap()]).unwrap();
-    control.start().unwrap();
-    control.wait_ready().unwrap();
+    control.wait_log("until you run `ring cluster recover`", IN_TIME).unwrap();
+    agent.wait_log("ring cluster recover", IN_TIME).unwrap();
+    ring_testkit::old_copy::recover(&cluster, 0).unwrap();
     run_job("second");
     gate.open().unwrap();
     let ended = cluster.wait_final(&running).unwrap();
@@ -229,7 +224,7 @@ fn a_recovered_cluster_rejects_old_members_and_admits_new_hosts() {
     let host = cluster.control(survivor);
 
     let runs = host.cli().run(["cluster", "recover", "--dry-run"]).unwrap();
-    assert!(runs.code == Some(1) && runs.stderr.contains("is in use by another process"), "{runs:?}");
+    assert!(runs.code == Some(1) && runs.stderr.contains("the cluster has not halted"), "{runs:?}");
     host.stop().unwrap();
     let plan = host.cli().ok(["cluster", "recover", "--dry-run"]).unwrap();
     for one in [gone, other] {

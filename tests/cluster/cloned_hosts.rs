@@ -10,6 +10,7 @@ use ring_testkit::cluster::PASSWORD;
 use ring_testkit::command::{command, run};
 use ring_testkit::flags::{self, Role};
 use ring_testkit::node::NodeConfig;
+use ring_testkit::old_copy::OldCopy;
 use ring_testkit::place::Place;
 use ring_testkit::work::{Gate, IN_TIME, Runtime, job, manifest};
 use ring_testkit::{Cluster, RingNode, ports};
@@ -128,7 +129,7 @@ fn a_copy_of_a_running_agent_waits_while_the_original_is_down() {
 }
 
 #[test]
-fn a_control_node_moves_only_with_consent_and_never_from_an_old_backup() {
+fn a_control_node_moves_only_with_consent() {
     let cluster = Cluster::loopback(3, 0).unwrap();
     let leader = cluster.leader().unwrap();
     let original = cluster.control((leader + 1) % 3);
@@ -141,9 +142,6 @@ fn a_control_node_moves_only_with_consent_and_never_from_an_old_backup() {
     cluster.wait_same_state().unwrap();
     original.stop().unwrap();
     let moved = clone_of(original, Role::Control, 1);
-    fs::remove_dir_all(original.data_dir()).unwrap();
-    copy_files(backup.data_dir(), original.data_dir());
-    assert_rejected(original, "but the control node has acknowledged entry");
 
     let addresses = flags::Addresses { api: moved.api(), cluster: moved.cluster_address() };
     let line = flags::start(Role::Control, Some(addresses), &[]).into_iter().chain(["--moved".to_owned()]);
@@ -155,31 +153,26 @@ fn a_control_node_moves_only_with_consent_and_never_from_an_old_backup() {
 }
 
 #[test]
-fn a_control_node_never_starts_with_an_older_copy_of_its_store() {
+fn a_control_node_with_an_older_copy_of_its_store_votes_only_when_it_is_current() {
     let cluster = Cluster::loopback(3, 0).unwrap();
-    let leader = cluster.leader().unwrap();
-    let node = cluster.control((leader + 1) % 3);
-    let (store, backup) = (node.data_dir().join("store"), node.data_dir().with_file_name("store-backup"));
-    node.stop().unwrap();
-    copy_files(&store, &backup);
+    let first = cluster.leader().unwrap();
+    let [leader, restored, lagging] = [0, 1, 2].map(|n| cluster.control((first + n) % 3));
+    let copy = OldCopy::take(restored, "store").unwrap();
+    lagging.stop().unwrap();
+    cluster.cli_to(first).ok(["namespace", "create", "later"]).unwrap();
+    copy.restore().and_then(|()| restored.start()).unwrap();
+    restored.wait_log("this data directory is an old copy", IN_TIME).unwrap();
+    restored.wait_log("and votes", IN_TIME).unwrap();
 
-    node.start().unwrap();
-    cluster.cli_to(leader).ok(["namespace", "create", "later"]).unwrap();
+    // The same loss, but the leader fails before it has sent the entry.
+    copy.restore().and_then(|()| leader.kill9()).unwrap();
+    fs::write(restored.data_dir().join("store/abstains"), "").unwrap();
+    restored.start().and_then(|()| lagging.start()).unwrap();
+    let write = || cluster.cli_to((first + 2) % 3).run(["namespace", "create", "instead"]).unwrap();
+    ring_testkit::wait::until(IN_TIME, "the refusal", || write().stderr.contains("no quorum")).unwrap();
+    leader.start().unwrap();
     cluster.wait_same_state().unwrap();
-    node.stop().unwrap();
-    let current = node.data_dir().with_file_name("store-current");
-    fs::rename(&store, &current).unwrap();
-    fs::rename(&backup, &store).unwrap();
-    assert_rejected(node, "but the control node has acknowledged entry");
-    cluster.control(leader).kill9().unwrap();
-    assert_rejected(node, "but the control node has acknowledged entry");
-
-    fs::remove_dir_all(&store).unwrap();
-    fs::rename(&current, &store).unwrap();
-    for node in [node, cluster.control(leader)] {
-        node.start().unwrap();
-    }
-    cluster.wait_same_state().unwrap();
+    assert!(cluster.cli().ok(["namespace", "list"]).unwrap().contains("later"));
 }
 
 #[test]

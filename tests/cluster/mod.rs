@@ -29,6 +29,7 @@ mod lossy_proxy;
 mod malformed_input;
 mod memory;
 mod mounted_files;
+mod old_copies;
 pub(crate) mod one_off;
 mod otlp_receiver;
 mod outages;

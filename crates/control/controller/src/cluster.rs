@@ -30,6 +30,9 @@ pub(crate) trait Cluster: Clone + Send + Sync + 'static {
     /// Removes a member from the Raft group.
     async fn remove_member(&self, id: MemberId) -> Result<(), MemberError>;
 
+    /// Whether another member has led since the start of this one.
+    fn has_followed(&self) -> bool;
+
     /// The current leader and term.
     fn leadership(&self) -> watch::Receiver<Leadership>;
 }
@@ -45,6 +48,10 @@ impl Cluster for Store {
     type Changes = Changes;
 
     async fn propose(&self, command: Command) -> Result<Committed, ProposeError> {
+        // Each retry would add a refusal to the log. The recovery starts all controllers again.
+        if self.local_state().halt_for(&command).is_some() {
+            return std::future::pending().await;
+        }
         // The state machine checks each command against the current state. Two commands still need a request id against a
         // second application. A late copy of a plan could restore a deleted instance, and a copy of a restart would restart
         // the worker twice.
@@ -74,6 +81,10 @@ impl Cluster for Store {
 
     async fn remove_member(&self, id: MemberId) -> Result<(), MemberError> {
         self.remove(id).await
+    }
+
+    fn has_followed(&self) -> bool {
+        Store::has_followed(self)
     }
 
     fn leadership(&self) -> watch::Receiver<Leadership> {

@@ -37,6 +37,10 @@ impl Heartbeats {
         }
     }
 
+    pub(crate) fn has(&self, node: NodeId) -> bool {
+        lock(&self.heartbeats).contains_key(&node)
+    }
+
     /// Records the processor use of an instance.
     pub fn record_cpu(&self, node: NodeId, instance: InstanceId, cpu: Cpu, age: Span) {
         self.loads.record(node, instance, cpu, steady_clock() - age);

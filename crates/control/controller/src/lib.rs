@@ -19,6 +19,7 @@ mod loads;
 mod options;
 mod planner_loop;
 mod releases;
+mod roll_call;
 mod supervise;
 mod timers;
 mod traffic;
@@ -38,6 +39,7 @@ pub use deliveries::{Deliverer, DeliveryAttempt, DeliveryError, DeliveryOptions}
 pub use heartbeats::Heartbeats;
 pub use options::ControllerOptions;
 use ring_store::Store;
+use roll_call::AfterRollCall;
 
 /// All controllers of a control node. Dropping this value stops them.
 #[derive(Debug)]
@@ -69,11 +71,11 @@ impl Controllers {
     ) -> Self {
         let stop = CancellationToken::new();
         let mut tasks = JoinSet::new();
-        let planner = planner_loop::PlannerController::new(options.clone());
+        let planner = AfterRollCall(heartbeats.clone(), planner_loop::PlannerController::new(options.clone()));
         tasks.spawn(supervise::run_while_leader("planner", cluster.clone(), stop.clone(), planner));
         let scaling = autoscaler::Autoscaler::new(heartbeats.clone(), options.clone());
         tasks.spawn(supervise::run_while_leader("autoscaling", cluster.clone(), stop.clone(), scaling));
-        let releases = releases::Releases(options.clone());
+        let releases = AfterRollCall(heartbeats.clone(), releases::Releases(options.clone()));
         tasks.spawn(supervise::run_while_leader("releases", cluster.clone(), stop.clone(), releases));
         let rotation = data_key_rotation::DataKeyRotation::new(rekeyer, options.clone());
         tasks.spawn(supervise::run_while_leader("key-rotation", cluster.clone(), stop.clone(), rotation));

@@ -22,7 +22,7 @@ use super::change_notifier::{ChangeSet, Subscription, Topic};
 use super::claim_window::{Ticket, TicketRequest};
 use super::session_context::SessionContext;
 use super::session_registry::{AgentSender, SessionGuard, SessionItem};
-use super::{claims, control_addresses, drain_on_stop, ingress, log_search, network};
+use super::{claims, control_addresses, drain_on_stop, halt, ingress, log_search, network};
 use crate::session_end::SessionEnd;
 
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
@@ -70,9 +70,13 @@ impl AgentSession {
 
     async fn run_session(&self, mut incoming: Streaming<AgentMessage>) -> Result<SessionEnd, SessionEnd> {
         let hello = self.hello(&mut incoming).await?;
+        let is_checked = halt::check_marks(&self.context.store, self.node, &hello.marks).await?;
         // The agent would reject the welcome message. Its registration before that would show the node as ready.
         if let Some(offered) = self.context.store.local_state().meta().map(|meta| meta.generation) {
             ClusterIncarnation(hello.generation).check_control_node(offered).map_err(SessionEnd::goodbye)?;
+        }
+        if self.context.store.local_state().halt().is_some() {
+            return self.run_halted(incoming).await;
         }
         let applicant = Applicant::read(self.caller, &hello)?;
         let info = parse_info(hello.info, self.caller.source)?;
@@ -86,10 +90,10 @@ impl AgentSession {
         self.context.heartbeats.record(self.node, epoch, Vec::new(), None);
         if format != DataFormat::CURRENT {
             drop(turn);
-            return self.run_paused(incoming, epoch, format).await;
+            return self.run_with_other_format(incoming, epoch, format).await;
         }
         let changes = self.context.notifier.subscribe([Topic::Cluster, Topic::Node(self.node)]);
-        let sent = self.send_initial_state(epoch).await?;
+        let sent = self.send_initial_state(epoch, is_checked).await?;
         drop(turn);
         tracing::info!(node = %self.node, epoch = epoch.0, "the agent's session is open");
         let mut workers = JoinSet::new();
@@ -103,11 +107,14 @@ impl AgentSession {
 
     /// Sends the first messages of every session. The state is dropped at the end, because a long session would keep all old
     /// rows in memory.
-    async fn send_initial_state(&self, epoch: Epoch) -> Result<SentState, SessionEnd> {
+    async fn send_initial_state(&self, epoch: Epoch, is_checked: bool) -> Result<SentState, SessionEnd> {
         let state = self.context.store.local_state();
         let mut sent = SentState { assignments: AssignmentSet::new(self.node), authorities: Authorities::default() };
         self.check_node_active(&state, epoch)?;
-        self.send(Message::Welcome(self.welcome(&state, epoch))).await?;
+        check_not_halted(&state)?;
+        let mut welcome = self.welcome(&state, epoch);
+        welcome.may_have_leftovers |= !is_checked;
+        self.send(Message::Welcome(welcome)).await?;
         self.send(Message::Assignments(sent.assignments.complete(&state))).await?;
         self.send_authorities(&state, &mut sent.authorities).await?;
         self.send(Message::Namespaces(log_search::namespaces(&state))).await?;
@@ -138,6 +145,7 @@ impl AgentSession {
             node_name: state.node(self.node).map_or_default(|n| n.name.to_string()),
             may_have_leftovers: state.incarnation() != ClusterIncarnation::FIRST
                 || state.node(self.node).is_some_and(|node| node.host.ledger_since > Epoch(0)),
+            is_halted: state.halt().is_some(),
         }
     }
 
@@ -233,6 +241,7 @@ impl AgentSession {
 
     async fn send_changes(&self, change: ChangeSet, sent: &mut SentState, registered: &Registration) -> Result<(), SessionEnd> {
         let state = self.context.store.local_state();
+        check_not_halted(&state)?;
         let rows = if let ChangeSet::Rows(rows) = change { Some(rows) } else { None };
         let concerns = |decides: fn(&RowKey) -> bool| rows.as_ref().is_none_or(|rows| rows.iter().any(decides));
         if concerns(|key| matches!(key, RowKey::Node(_))) {
@@ -301,7 +310,8 @@ impl AgentSession {
                 let may_skip = pause.div_duration_f32(HEARTBEAT_INTERVAL) as u32;
                 self.context.heartbeats.record(self.node, registered.epoch, usage, traffic);
                 let no_leader = self.context.heartbeats.lost_leader();
-                self.send(Message::Heartbeat(HeartbeatReply { sequence, may_skip, no_leader })).await
+                self.send(Message::Heartbeat(HeartbeatReply { sequence, may_skip, no_leader, mark: self.context.store.mark() }))
+                    .await
             }
             Some(Incoming::Claim(request)) => enqueue(&registered.claims, (request, ticket.take())),
             Some(Incoming::Report(request)) => enqueue(&registered.reports, request),
@@ -331,10 +341,18 @@ impl AgentSession {
         }
     }
 
-    pub(super) async fn send(&self, content: Message) -> Result<(), SessionEnd> {
+    pub(super) async fn send(&self, mut content: Message) -> Result<(), SessionEnd> {
+        if let Message::Assignments(assignments) = &mut content {
+            assignments.mark = self.context.store.mark();
+        }
         let sent = tokio::time::timeout(SEND_TIMEOUT, self.out.send(Ok(message(content)))).await;
         sent.map_err(|_| SessionEnd::Closed)?.map_err(|_| SessionEnd::Closed)
     }
+}
+
+/// The next session of the agent carries only heartbeats.
+fn check_not_halted(state: &State) -> Result<(), SessionEnd> {
+    state.halt().map_or(Ok(()), |_| Err(SessionEnd::goodbye("the cluster has halted")))
 }
 
 fn message(content: Message) -> ControlMessage {

@@ -47,7 +47,7 @@ impl AssignmentSet {
         let assignments = state.instances_on(self.node).filter_map(|i| self.add(state, i, &mut jobs)).collect();
         self.kept_volumes = None;
         let kept_volumes = self.changed_volumes(state);
-        Assignments { revision: state.revision().0, complete: true, assignments, removed: Vec::new(), kept_volumes }
+        Assignments { revision: state.revision().0, complete: true, assignments, kept_volumes, ..Assignments::default() }
     }
 
     /// Returns the anonymous volumes that the node has to keep, unless it has this list already.

@@ -19,6 +19,7 @@ mod exec;
 #[cfg(test)]
 mod fixtures;
 mod foreign_reports;
+mod halt;
 mod heartbeat;
 mod ingress;
 mod log_search;

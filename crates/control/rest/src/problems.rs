@@ -3,6 +3,7 @@
 //! Each control node derives the symptoms of the state. The leader measures the others, and stores all transitions.
 
 mod data;
+mod history;
 mod leader;
 mod measure;
 mod nodes;
@@ -15,6 +16,10 @@ use ring_types::{ProblemSource, Timestamp};
 pub use self::leader::watch_problems;
 
 fn of_state(state: &State, now: Timestamp, pace: Pace) -> Vec<Symptom> {
+    // The other symptoms would describe the past.
+    if let Some(halt) = history::halt(state) {
+        return vec![halt];
+    }
     let mut found = problems::of_workloads(state, now, pace);
     found.extend(nodes::symptoms(state));
     found.extend(data::symptoms(state, now, pace));

@@ -1,7 +1,7 @@
 //! Conversion of the host of a node and its commands.
 
 use ring_state::{
-    AgentRun, DeletedVolume, HostCommand, HostFingerprint, NodeHost, Registration, RejectedCopy, Remains, RemovedNode,
+    AgentRun, DeletedVolume, Halt, HostCommand, HostFingerprint, NodeHost, Registration, RejectedCopy, Remains, RemovedNode,
     ReplaceNode,
 };
 
@@ -9,6 +9,7 @@ message! {
     HostFingerprint => HostFingerprint { machine, boot, directory }
     NodeHost => NodeHost { key, fingerprint, ledger_since, copy }
     RejectedCopy => RejectedCopy { address, at }
+    Halt => Halt { node, seen_at, generation }
     AgentRun => AgentRun { id, closed }
     Registration => Registration { node, run, info, key, fingerprint, earlier_runs }
     ReplaceNode => ReplaceNode { token, node, name, key, member, labels }
@@ -19,7 +20,7 @@ message! {
 
 oneof! {
     HostCommand => HostCommand in host_command {
-        values { Register, Replace }
+        values { Register, Replace, Halt }
         records { NoteCopy { node, address }, DeleteEmptyVolume { id, force }, NoteMark { id, version, is_outdated }, AcceptCopy { id, successor } }
         tuples {}
     }

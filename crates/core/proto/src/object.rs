@@ -12,7 +12,7 @@ use ring_types::{Condition, DeploymentStatus};
 message! {
     ClusterMeta => ClusterMeta {
         cluster, created_at, next_member, ca_certificate, ca_key_sealed, generation, first_member, network_enabled, address_plan,
-        acme_account, dns_zones, drill; ingress; remains
+        acme_account, dns_zones, drill, halt; ingress; remains
     }
     Clock => Clock { now, next_event }
     Namespace => Namespace { name, security, keeps_host_access, network, job_retention, created_at, version }

@@ -58,6 +58,7 @@ use std::sync::Arc;
 use ring_types::{DeploymentId, InstanceId, NodeId, RequestId, Revision, Timestamp};
 
 use crate::commands::properties::Rejection;
+use crate::commands::refusal::reason;
 use crate::consequences::check_consequences;
 use crate::{
     AppliedEntry, AuditRecord, Clock, Command, Entry, Event, EventKind, EventLevel, Instance, PastRequest, PlainId, Refusal,
@@ -83,7 +84,10 @@ impl State {
         let accepted = if let Command::Audited(audited) = &entry.command { audited.accepted.as_ref() } else { None };
         let before = (properties.rejection == Rejection::Anytime || accepted.is_some()).then(|| self.clone());
         let mut tx = Tx::begin(self, index, entry.at);
-        let mut result = tx.run(command);
+        let mut result = match tx.state.halt_for(command) {
+            Some(halt) => Err(reason!(ClusterHalted, node = halt.node)),
+            None => tx.run(command),
+        };
         if let (Ok(_), Some(before)) = (&result, &before) {
             let is_harmless = || accepted.map_or(Ok(()), |accepted| check_consequences(before, tx.state, accepted));
             result = tx.check_paused_nodes(command, before).and_then(|()| is_harmless()).and(result);

@@ -23,7 +23,7 @@ mod workloads;
 
 pub use cluster::format::FormatRow;
 pub use cluster::host::{AgentRun, HostCommand, HostFingerprint, KeyDigest, NodeHost, Registration, RejectedCopy, ReplaceNode};
-pub use cluster::incarnation::{Drill, MEMBER_ID_STEP, NewIncarnation};
+pub use cluster::incarnation::{Drill, Halt, MEMBER_ID_STEP, NewIncarnation};
 pub use cluster::node_change::{NodeChange, NodeUpdate};
 pub use cluster::outage::{LostRuntime, RuntimeOutage};
 pub use cluster::remains::{DeletedVolume, Remains, RemovedNode};

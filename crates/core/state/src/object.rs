@@ -46,6 +46,7 @@ pub struct ClusterMeta {
     /// The zones for the challenge DNS-01, by name.
     pub dns_zones: Vec<DnsZone>,
     pub drill: Option<crate::Drill>,
+    pub halt: Option<crate::Halt>,
 }
 
 /// Values that change with every log entry. They have a separate row because it is written so often.

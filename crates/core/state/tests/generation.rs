@@ -20,6 +20,7 @@ fn begin(world: &mut World, generation: ClusterIncarnation, member: u64) -> Repl
         api_address: "10.0.0.9:3030".into(),
         hosts_lost: false,
         drill: false,
+        keeps_members: false,
     }))
 }
 

@@ -10,6 +10,7 @@ mod incarnation;
 pub(crate) mod last_heartbeat;
 mod leftovers;
 mod logs;
+mod marks;
 mod open;
 mod paused;
 mod removals;
@@ -41,6 +42,7 @@ use crate::session::last_heartbeat::since_boot;
 pub(crate) use addresses::Addresses;
 use event_loop::SessionLoop;
 use incarnation::KnownIncarnation;
+use marks::Marks;
 use ring_support::jitter;
 use ring_types::Backoff;
 use runs::Runs;
@@ -66,6 +68,7 @@ pub(crate) struct Sessions {
     addresses: Addresses,
     incarnation: KnownIncarnation,
     runs: Runs,
+    marks: Arc<Marks>,
     /// The heartbeats that the last session could omit. The number grows with the cluster.
     pause: u32,
 }
@@ -81,7 +84,8 @@ impl Sessions {
         let addresses = Addresses::load(&config.data_dir, &config.control_addresses);
         let followed = KnownIncarnation::load(&config.data_dir);
         let runs = Runs::begin(&config.data_dir, config.connector.fingerprint());
-        Self { config, context, instances, info, connection, addresses, incarnation: followed, runs, pause: 0 }
+        let marks = Arc::new(Marks::load(&config));
+        Self { config, context, instances, info, connection, addresses, incarnation: followed, runs, marks, pause: 0 }
     }
 
     /// Runs one session after another. Returns the reason when the node was removed from the cluster.
@@ -131,11 +135,15 @@ impl Sessions {
         self.context.last_heartbeat.record_answer(dialled);
         self.addresses.learn(&open.welcome.control_addresses);
         let format = DataFormat::of(open.welcome.format);
-        if format != DataFormat::CURRENT {
+        if open.welcome.is_halted {
+            tracing::warn!("the cluster has halted, so this agent only keeps its instances: see `ring status`");
+        } else if format != DataFormat::CURRENT {
             tracing::warn!(
                 "the cluster has data format {format}, and this agent has {}, so it only keeps its instances: run `ring host upgrade`",
                 DataFormat::CURRENT
             );
+        }
+        if open.welcome.is_halted || format != DataFormat::CURRENT {
             let Err(end) = paused::run(open, &self.context, &self.instances).await;
             return (true, end);
         }
@@ -163,6 +171,7 @@ impl Sessions {
             fingerprint: self.runs.fingerprint.map(|fingerprint| fingerprint.to_wire()),
             earlier_runs: self.runs.earlier().map(|run| run.to_wire()).collect(),
             generation: self.incarnation.known.0,
+            marks: self.marks.all(),
         }
     }
 
@@ -196,7 +205,7 @@ impl Sessions {
                 self.incarnation.accept(ClusterIncarnation(welcome.generation)).map_err(|reason| lost("rejected", reason))?;
                 self.context.storage.follow(self.incarnation.known);
                 let connector = Arc::clone(&self.config.connector);
-                Ok(OpenSession { inbound, outgoing, logs, welcome, connector })
+                Ok(OpenSession { inbound, outgoing, logs, welcome, connector, marks: Arc::clone(&self.marks) })
             }
             Some(control_message::Message::Goodbye(goodbye)) if goodbye.fatal => {
                 if goodbye.is_copy {

@@ -240,6 +240,7 @@ fn host_process(settings: &NodeSettings, data_dir: &Path, shutdown: Cancellation
         public_dir: Some(data_dir.to_owned()),
         shutdown,
         planned_reboot: Some(ring_config::PLANNED_REBOOT_FILE.into()),
+        second_mark: Some(super::identity::second_mark(&settings.paths)),
         thaw_guard_command: vec![runtimes::SELF.into(), super::THAW_GUARD.into()],
         kills_on_memory_stall: settings.config.server.agent.kill_on_memory_stall.unwrap_or(true),
         is_shared: false,

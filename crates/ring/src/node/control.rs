@@ -187,10 +187,11 @@ async fn serve(settings: &NodeSettings, node: ControlNode, with_agent: bool, sta
     let stop = stops.requested.clone();
     identity::remember_current(&settings.paths);
     let _address = AbortOnDropHandle::new(tokio::spawn(identity::watch_address(settings.paths.clone())));
-    let (store, host_shutdown) = (node.store().clone(), stops.host.clone());
+    let (stores, host_shutdown) = (node.stores(), stops.host.clone());
     // The drain of this host needs a leader that stays.
     let _leadership = AbortOnDropHandle::new(tokio::spawn(async move {
         host_shutdown.cancelled().await;
+        let store = stores.borrow().clone();
         release_leadership(&store).await;
     }));
     let host = node.agent_host().filter(|_| with_agent).cloned();

@@ -97,6 +97,11 @@ pub(super) fn create(paths: &Paths) -> Result<PathBuf> {
     hold(&paths.data_dir)
 }
 
+/// See [`ring_agent::HostProcess::second_mark`].
+pub(super) fn second_mark(paths: &Paths) -> PathBuf {
+    KnownNode::file(paths).with_extension("mark")
+}
+
 /// Creates and holds a directory.
 pub(super) fn hold(dir: &Path) -> Result<PathBuf> {
     let held = std::fs::create_dir_all(dir).and_then(|()| OpenDir::open(dir)?.hold());

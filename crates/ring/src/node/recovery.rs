@@ -174,6 +174,8 @@ fn restore_snapshot(settings: &NodeSettings, args: &SnapshotRestore, invites: bo
     }
     let restored = restore_cluster(&options).map_err(|error| failure(&error))?;
     super::identity::remember_current(&settings.paths);
+    // The mark of an earlier restore on this host would halt the cluster.
+    let _ = std::fs::remove_file(super::identity::second_mark(&settings.paths));
     if restored.images > 0 {
         let failed = |error| (format!("the cluster is restored, but not all its images: {error:#}"), Some(RETRY_IMAGES));
         match downloaded {
@@ -204,7 +206,7 @@ fn secret_key(settings: &NodeSettings, file: Option<&Path>) -> Result<SecretKey,
     }
 }
 
-/// Recovers the cluster with this control node alone.
+/// Recovers the cluster from the data of this control node.
 pub(super) fn recover(settings: &NodeSettings, args: &ClusterRecover) -> ExitCode {
     exit_code(recover_cluster(settings, args))
 }
@@ -228,6 +230,13 @@ fn recover_cluster(settings: &NodeSettings, args: &ClusterRecover) -> Result<(),
         return Err(("that is not the id of this cluster: nothing was changed".to_owned(), Some(hint)));
     }
     let generation = recovery.run().map_err(|error| failure(&error))?;
+    if plan.is_running {
+        print_note(&format!("The cluster continues with generation {generation}. Next step: apply your current files."));
+        print_note(
+            "Backups are suspended until `ring backup target resume NAME`. Revoked tokens and old passwords can be valid again.",
+        );
+        return Ok(());
+    }
     print_note(&format!(
         "The cluster continues with generation {generation}, and this is its only control node. Next step: ring server start"
     ));
@@ -237,11 +246,21 @@ fn recover_cluster(settings: &NodeSettings, args: &ClusterRecover) -> Result<(),
 
 fn plan_lines(plan: &RecoveryPlan) -> Vec<String> {
     let (id, name) = &plan.member;
-    let mut lines = vec![
-        format!("Cluster {}, generation {}.", plan.cluster, plan.generation),
-        format!("Control node {id} ({name}) becomes its only control node."),
-        format!("Its last log entry: index {}, term {}, {}. Later changes are lost.", plan.index, plan.term, plan.at),
-    ];
+    let mut lines = vec![format!("Cluster {}, generation {}.", plan.cluster, plan.generation)];
+    if !plan.is_running {
+        lines.push(format!("Control node {id} ({name}) becomes its only control node."));
+    }
+    if let Some(halt) = &plan.halt {
+        lines.push(format!(
+            "Its data is an old copy, and node '{}' has seen a later change of {}. All changes since the copy are lost.",
+            halt.node,
+            halt.seen_at.whole_seconds()
+        ));
+        lines.push("Newer instances stop, and the versions that `ring ps` shows start on the present data.".to_owned());
+        lines.push("Jobs that were waiting at the time of the copy run, even if they have run since.".to_owned());
+    } else {
+        lines.push(format!("Its last log entry: index {}, term {}, {}. Later changes are lost.", plan.index, plan.term, plan.at));
+    }
     if !plan.lost_members.is_empty() {
         lines.push("The cluster permanently rejects these control nodes. They stop, and must join again:".to_owned());
     }

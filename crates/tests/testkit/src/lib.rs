@@ -35,6 +35,7 @@ pub mod linear;
 pub mod model;
 pub mod network;
 pub mod node;
+pub mod old_copy;
 pub mod operator;
 pub mod pebble;
 pub mod place;

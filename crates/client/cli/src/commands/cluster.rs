@@ -55,9 +55,11 @@ pub(crate) enum ClusterCommand {
     /// Save, check and restore snapshots of the cluster state
     #[command(subcommand)]
     Snapshot(SnapshotCommand),
-    /// Recover from permanent quorum loss with this control node alone
+    /// Recover from permanent quorum loss, or continue from an old copy of the data
     ///
-    /// Stop this control node first. The command shows what will be lost, and asks for confirmation. The cluster then gets a new
+    /// If `ring status` reports an old copy, run this on any control node while it runs. The other control nodes stay.
+    ///
+    /// After a quorum loss, stop this control node first. The command shows what will be lost, and asks for confirmation. The cluster then gets a new
     /// generation, with this host as its only control node. It rejects the other control nodes, which have to join
     /// again. Use the surviving control node with the newest log entry, which `--dry-run` shows.
     Recover(ClusterRecover),

@@ -47,6 +47,10 @@ impl UpdateStream for FakeUpdates {
 impl Cluster for FakeCluster {
     type Changes = FakeUpdates;
 
+    fn has_followed(&self) -> bool {
+        true
+    }
+
     async fn propose(&self, command: Command) -> Result<Committed, ProposeError> {
         assert!(!std::mem::take(&mut *lock(&self.0.panics)), "simulated panic");
         self.0.proposals.send_modify(|count| *count += 1);

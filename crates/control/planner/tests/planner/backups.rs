@@ -161,6 +161,7 @@ fn a_restored_cluster_writes_to_no_target_and_deletes_no_copy() {
             api_address,
             hosts_lost: false,
             drill: false,
+            keeps_members: false,
         }))
         .unwrap();
     assert_eq!((world.transfer(id).phase, world.transfer(id).has_leftovers), (Failed, false));

@@ -13,7 +13,7 @@ use ring_webhooks::HttpDeliverer;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
-use super::measure;
+use super::{history, measure};
 use crate::App;
 
 /// A loop pauses for at least this multiple of its work, so that a large cluster keeps its processors for other work.
@@ -91,7 +91,9 @@ async fn track(app: App, measured: Measured) {
     loop {
         sleep(pause.max(app.alerts.seconds(2).duration())).await;
         let traffic = app.heartbeats.cluster_traffic().await.ok();
-        measured.set(ProblemSource::Raft, Some(measure::control_nodes(&app, &app.store.local_state()).await));
+        let mut control_nodes = measure::control_nodes(&app, &app.store.local_state()).await;
+        control_nodes.extend(history::differences(&app.store, &app.store.local_state()));
+        measured.set(ProblemSource::Raft, Some(control_nodes));
         let (state, now, started) = (app.store.local_state(), app.store.now(), Instant::now());
         let (own, measured) = (app.clone(), measured.clone());
         let decide = move || {

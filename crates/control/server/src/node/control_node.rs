@@ -37,6 +37,7 @@ use super::raft_connector::RaftConnector;
 use super::rekeyer::KeyringRekeyer;
 use super::removal_watch::RemovalWatch;
 use super::renewal::LocalSigner;
+use super::restart::Restart;
 use super::rotation::MemberRotation;
 use super::running_node::{ControlNode, run_until_stopped};
 use super::threads::Threads;
@@ -59,10 +60,10 @@ impl ControlNodeBuilder {
         record: HostRecord,
         files: HostFiles,
         secret: SecretKey,
-        tls: HostTls,
+        tls: Arc<HostTls>,
         settings: Settings,
     ) -> Result<Self, NodeError> {
-        let (tls, threads) = (Arc::new(tls), Threads::start().map_err(NodeError::Threads)?);
+        let threads = Threads::start().map_err(NodeError::Threads)?;
         Ok(Self { record, files, secret, dialer: Dialer::new(tls.clone()), tls, settings, threads })
     }
 
@@ -132,8 +133,9 @@ impl ControlNodeBuilder {
             tracing::warn!(%api, "{}", ApiNotice::PLAIN_HTTP_WARNING);
         }
         let agent = self.agent_host();
-        let data_dir = self.files.data_dir().to_owned();
+        let restart = Restart { data_dir: self.files.data_dir().to_owned(), settings: self.settings, tls: self.tls };
         Ok(ControlNode {
+            stores: watch::Sender::new(store.clone()),
             store,
             member,
             removed,
@@ -143,7 +145,7 @@ impl ControlNodeBuilder {
             agent,
             api,
             api_notice,
-            data_dir,
+            restart,
             _threads: self.threads,
         })
     }

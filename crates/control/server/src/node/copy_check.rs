@@ -1,4 +1,4 @@
-//! Prevents that a control node starts from a copy of its data directory.
+//! Prevents that a control node starts from a copy of its data directory beside the original, or votes with an older one.
 //!
 //! Raft counts votes and acknowledgements by member id. Two hosts with one id could elect two leaders, and an older copy has
 //! forgotten entries that it acknowledged. So the check runs before the store opens, and needs no quorum.
@@ -53,21 +53,24 @@ impl CopyCheck<'_> {
         }
         let replies = self.ask_members(StandingRequest { is_copy: false }).await;
         // Within one boot, the directory has no other original. But a user can have put an older store into it.
-        let is_restart = last.is_some_and(|last| LastStart { missing_entry: 0, ..last } == now);
+        let is_restart = last == Some(now);
         let original = if is_restart { None } else { self.find_original(&replies).await };
         // A directory of an older release has no record, but can be a copy too.
         let last = last.unwrap_or(now);
         let is_same_machine = last.machine == now.machine;
-        let acknowledged = replies.iter().map(|reply| reply.acknowledged).fold(last.missing_entry, u64::max);
         let copy = |why: String| NodeError::Copy { name: self.member.name.clone(), why };
-        // With its current store back, the original directory may start again.
-        let is_copy = original.is_some() || !is_same_machine;
-        if let Some(why) = original.or_else(|| self.find_missing_entry(acknowledged)) {
-            if is_copy {
-                self.ask_members(StandingRequest { is_copy }).await;
-            }
-            self.files.write_last_start(LastStart { is_copy: last.is_copy || is_copy, missing_entry: acknowledged, ..last })?;
+        if let Some(why) = original {
+            self.ask_members(StandingRequest { is_copy: true }).await;
+            self.files.write_last_start(LastStart { is_copy: true, ..last })?;
             return Err(copy(why));
+        }
+        let acknowledged = replies.iter().map(|reply| reply.acknowledged).max().unwrap_or_default();
+        if let Some(end) = self.log_end_before(acknowledged) {
+            tracing::warn!(
+                "this data directory is an old copy: its log ends at entry {end}, but the control node has acknowledged entry \
+                 {acknowledged}; it takes the missing entries from the leader, and does not vote until then"
+            );
+            Store::abstain(&path)?;
         }
         if self.options.moved || (!last.is_copy && (is_same_machine || self.has_former_address())) {
             return Ok(if is_same_machine { Place::SameMachine } else { Place::OtherMachine });
@@ -93,7 +96,7 @@ impl CopyCheck<'_> {
         answers.await.into_iter().flatten().next().map(|address| format!("the original runs at {address}"))
     }
 
-    fn find_missing_entry(&self, acknowledged: u64) -> Option<String> {
+    fn log_end_before(&self, acknowledged: u64) -> Option<u64> {
         if acknowledged == 0 {
             return None;
         }
@@ -101,13 +104,7 @@ impl CopyCheck<'_> {
         let cipher = super::init::store_cipher(&super::host::secret_key(self.files, &self.options.settings).ok()?);
         let store = OfflineStore::open(&store_dir(self.files.data_dir()), &cipher, self.record.cluster, self.member.id).ok()?;
         let (_, last) = store.last();
-        (last < acknowledged).then(|| {
-            format!(
-                "its log ends at entry {last}, but the control node has acknowledged entry {acknowledged}; put its current \
-                 folder `store` back, or remove it with `ring cluster remove {}`",
-                self.member.name
-            )
-        })
+        (last < acknowledged).then_some(last)
     }
 
     async fn ask_members(&self, request: StandingRequest) -> Vec<StandingReply> {

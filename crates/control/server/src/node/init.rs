@@ -81,7 +81,7 @@ pub async fn init(options: InitOptions) -> Result<(ControlNode, Option<Zeroizing
     let (bootstrap, password) = set_admin_password(bootstrap, options.admin_password.clone())?;
     let tls = HostTls::load(&files)?;
     let mut config = store_config(&options.data_dir, &record, &secret);
-    let builder = ControlNodeBuilder::new(record.clone(), files.clone(), secret, tls, options.settings.clone())?;
+    let builder = ControlNodeBuilder::new(record.clone(), files.clone(), secret, tls.into(), options.settings.clone())?;
     (config.timing, config.compaction) = (options.settings.timing, options.settings.compaction);
     let store = builder.open_store(|connector| Store::create(config, connector, Command::Bootstrap(bootstrap))).await?;
     if let Some(plan) = options.address_plan {

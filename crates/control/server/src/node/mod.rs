@@ -25,6 +25,7 @@ mod rekeyer;
 mod removal_watch;
 mod renewal;
 mod replacement;
+mod restart;
 mod restore;
 mod rotation;
 mod running_node;

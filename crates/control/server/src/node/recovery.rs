@@ -1,24 +1,32 @@
-//! Recovers a cluster from one control node after a permanent loss of the quorum.
+//! Recovers a cluster from one control node after a permanent loss of the quorum, or after a halt.
 
+use std::cmp::max_by_key;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use ring_ca::pki::{HostFiles, HostRecord, MemberRecord};
 use ring_dispatcher::current_members;
-use ring_state::{Member, MemberState};
-use ring_store::{OfflineStore, wall_clock};
+use ring_state::{Halt, Member, MemberState, NewIncarnation};
+use ring_store::{OfflineStore, StoreError, wall_clock};
 use ring_types::{ClusterId, ClusterIncarnation, MemberId, Name, Timestamp};
 
 use super::NodeError;
 use super::copy_check::{node_replacement, record_start};
 use super::host::store_dir;
+use super::restart::RecoveryLock;
 use super::restore::{audited, incarnation};
 
-/// The recovery of a cluster on a stopped control node.
+/// A control node needs up to this time to close its store.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The recovery of a cluster on a control node that is stopped, or whose cluster has halted.
 pub struct Recovery {
     files: HostFiles,
     record: HostRecord,
     member: MemberRecord,
     store: OfflineStore,
+    /// Some if the control node runs. It is the last field, so that the store closes first.
+    lock: Option<RecoveryLock>,
 }
 
 /// The effects of a recovery, for confirmation by the operator.
@@ -35,6 +43,10 @@ pub struct RecoveryPlan {
     pub term: u64,
     /// The time of its last log entry, by the clock of the leader of that time.
     pub at: Timestamp,
+    /// Why the cluster has halted.
+    pub halt: Option<Halt>,
+    /// The control node runs, and continues by itself together with the other ones.
+    pub is_running: bool,
     /// The control nodes that the cluster loses: id, name and cluster address.
     pub lost_members: Vec<(MemberId, String, String)>,
 }
@@ -43,21 +55,36 @@ impl Recovery {
     /// Opens the data directory of a stopped control node.
     ///
     /// # Errors
-    /// [`NodeError`] when the control node runs, its data is damaged, or it is the only control node. Data of an agent is an
+    /// [`NodeError`] when the control node runs without a halt, its data is damaged, or it is the only control node. Data of an agent is an
     /// error too.
     pub fn open(data_dir: &Path, settings: &super::Settings) -> Result<Self, NodeError> {
         let files = HostFiles::new(data_dir);
         let record = files.record()?.ok_or_else(|| NodeError::NotJoined(data_dir.to_owned()))?;
         let member = record.member.clone().ok_or_else(|| NodeError::NotControl(data_dir.to_owned()))?;
         let cipher = super::init::store_cipher(&super::host::secret_key(&files, settings)?);
-        let store = OfflineStore::open(&store_dir(data_dir), &cipher, record.cluster, member.id)?;
+        let open = || OfflineStore::open(&store_dir(data_dir), &cipher, record.cluster, member.id);
+        let is_locked = |opened: &Result<_, _>| matches!(opened, Err(StoreError::Locked { .. }));
+        let mut opened = open();
+        let lock = is_locked(&opened).then(|| RecoveryLock::take(data_dir).ok()).flatten();
+        let deadline = Instant::now() + STOP_TIMEOUT;
+        // Each attempt waits a moment for the store.
+        while lock.is_some() && is_locked(&opened) && Instant::now() < deadline {
+            opened = open();
+        }
+        if is_locked(&opened) {
+            let why =
+                "it runs, and the cluster has not halted; see `ring status`, and stop it only if the quorum is lost for good";
+            return Err(NodeError::CannotRecover { id: member.id, why });
+        }
+        let store = opened?;
         let known = store.state.member(member.id).map(|known| known.state);
         if known != Some(MemberState::Active) {
             return Err(NodeError::CannotRecover { id: member.id, why: "its data shows that it is not a voter" });
         }
-        let recovery = Self { files, record, member, store };
+        let recovery = Self { files, record, member, store, lock };
         // A restored cluster can need a higher incarnation, because its agents follow another restore or recovery.
-        if recovery.others().next().is_none() && recovery.record.generation == ClusterIncarnation::FIRST {
+        let is_first = recovery.record.generation == ClusterIncarnation::FIRST;
+        if recovery.others().next().is_none() && is_first && recovery.store.state.halt().is_none() {
             return Err(NodeError::CannotRecover {
                 id: recovery.member.id,
                 why: "it is the only control node; start it normally",
@@ -73,6 +100,7 @@ impl Recovery {
     /// Returns the effects of the recovery.
     pub fn plan(&self) -> RecoveryPlan {
         let (term, index) = self.store.last();
+        let lost = self.others().filter(|_| self.lock.is_none());
         RecoveryPlan {
             cluster: self.record.cluster,
             generation: self.store.state.incarnation(),
@@ -80,7 +108,9 @@ impl Recovery {
             index,
             term,
             at: self.store.state.clock(),
-            lost_members: self.others().map(|m| (m.id, m.name.to_string(), m.address.clone())).collect(),
+            halt: self.store.state.halt().cloned(),
+            is_running: self.lock.is_some(),
+            lost_members: lost.map(|m| (m.id, m.name.to_string(), m.address.clone())).collect(),
         }
     }
 
@@ -89,17 +119,19 @@ impl Recovery {
     /// # Errors
     /// [`NodeError`] when the data directory cannot be written.
     pub fn run(self) -> Result<ClusterIncarnation, NodeError> {
-        let Self { files, record, member, store } = self;
+        let Self { lock, files, record, member, store } = self;
         let name = Name::new(&member.name).map_err(|reason| NodeError::Name { name: member.name.clone(), why: reason })?;
-        let generation = store.state.incarnation().after(rand::random());
-        let entry = audited("ring cluster recover", "cluster.recover", incarnation(generation, &name, &member));
+        let seen = store.state.halt().map_or_default(|halt| halt.generation);
+        let generation = max_by_key(store.state.incarnation(), seen, |one| one.number()).after(rand::random());
+        let begin = NewIncarnation { keeps_members: lock.is_some(), ..incarnation(generation, &name, &member) };
+        let entry = audited("ring cluster recover", "cluster.recover", begin);
         // A recovery from a copy of the directory makes this host the original, also for its node.
         let machine = files.fingerprint()?.machine;
         let has_moved = files.last_start()?.is_some_and(|last| last.machine != machine);
         let replacement = node_replacement(&store.state, &files, &record)?.filter(|_| has_moved);
         store.reinitialize(&member.name, &member.address, std::iter::once(entry).chain(replacement).collect(), wall_clock())?;
         record_start(&files);
-        let control_addresses = vec![member.address.clone()];
+        let control_addresses = if lock.is_some() { record.control_addresses.clone() } else { vec![member.address.clone()] };
         files.write_record(&HostRecord { generation, control_addresses, ..record })?;
         Ok(generation)
     }

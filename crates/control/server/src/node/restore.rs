@@ -229,6 +229,7 @@ pub(super) fn incarnation(generation: ClusterIncarnation, name: &Name, member: &
         api_address: member.api_address.clone(),
         hosts_lost: false,
         drill: false,
+        keeps_members: false,
     }
 }
 

@@ -1,18 +1,20 @@
 //! A control node that runs, and its stop.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::pin::pin;
 
 use ring_ca::pki::MemberRecord;
 use ring_controller::Controllers;
 use ring_rest::ApiNotice;
-use ring_store::Store;
-use tokio::sync::oneshot;
+use ring_store::{Store, StoreError};
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::cluster_port::DRAIN_TIMEOUT;
 use super::leadership::release_leadership;
+use super::restart::{Cause, RecoveryLock, Restart};
 use super::threads::Threads;
 use super::{AgentHost, NodeError};
 
@@ -27,7 +29,9 @@ pub struct ControlNode {
     pub(super) agent: Option<AgentHost>,
     pub(super) api: SocketAddr,
     pub(super) api_notice: ApiNotice,
-    pub(super) data_dir: PathBuf,
+    pub(super) restart: Restart,
+    /// The store of this control node and of those that replace it.
+    pub(super) stores: watch::Sender<Store>,
     pub(super) _threads: Threads,
 }
 
@@ -52,9 +56,14 @@ impl ControlNode {
         &self.store
     }
 
+    /// The store at any later time. [`Self::run`] can open it again.
+    pub fn stores(&self) -> watch::Receiver<Store> {
+        self.stores.subscribe()
+    }
+
     /// The data directory.
     pub fn data_dir(&self) -> &Path {
-        &self.data_dir
+        &self.restart.data_dir
     }
 
     /// Runs `task` until it completes or the control node stops.
@@ -68,9 +77,32 @@ impl ControlNode {
     /// [`NodeError`] when the cluster has removed this control node, its store failed, or a component stopped. The process
     /// must then exit.
     pub async fn run(mut self, shutdown: impl Future<Output = ()> + Send) -> Result<(), NodeError> {
-        let ended = tokio::select! {
-            () = shutdown => Ok(()),
-            error = self.store.wait_failed() => Err(NodeError::Store(error)),
+        let (mut shutdown, stores) = (pin!(shutdown), self.stores.clone());
+        loop {
+            let ended = tokio::select! {
+                () = &mut shutdown => None,
+                ended = self.wait_ended() => Some(ended),
+            };
+            let (store, restart) = (self.store.clone(), self.restart.clone());
+            self.shutdown().await;
+            let Some(cause) = ended.transpose()? else { return Ok(()) };
+            self = tokio::select! {
+                () = &mut shutdown => return Ok(()),
+                started = Box::pin(restart.run(store, cause)) => started?,
+            };
+            stores.send_replace(self.store.clone());
+        }
+    }
+
+    async fn wait_ended(&mut self) -> Result<Cause, NodeError> {
+        tokio::select! {
+            // A failed store can also end a task.
+            biased;
+            error = self.store.wait_failed() => match error {
+                StoreError::Diverged { .. } | StoreError::Superseded { .. } => Ok(Cause::OtherHistory(error)),
+                _ => Err(NodeError::Store(error)),
+            },
+            () = RecoveryLock::requested(self.store.clone(), self.restart.data_dir.clone()) => Ok(Cause::Recovery),
             Ok(says) = &mut self.removed => {
                 Err(NodeError::Removed { id: self.member.id, name: self.member.name.clone(), says })
             }
@@ -78,9 +110,7 @@ impl ControlNode {
                 Some(Ok(part)) => NodeError::TaskStopped(part),
                 _ => NodeError::TaskStopped("an unknown component"),
             }),
-        };
-        self.shutdown().await;
-        ended
+        }
     }
 
     async fn shutdown(mut self) {
@@ -88,6 +118,7 @@ impl ControlNode {
         self.stop.cancel();
         self.controllers.shutdown().await;
         let _ = tokio::time::timeout(DRAIN_TIMEOUT * 2, async { while self.tasks.join_next().await.is_some() {} }).await;
+        self.tasks.abort_all();
         self.store.shutdown().await;
     }
 }

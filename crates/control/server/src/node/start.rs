@@ -74,12 +74,18 @@ impl StartingNode {
     /// [`NodeError`] when the host is not a control node, its data directory is a copy, a port is in use, or the data cannot be
     /// migrated.
     pub async fn prepare(options: StartOptions) -> Result<Self, NodeError> {
+        Self::prepare_with(options, None).await
+    }
+
+    /// `tls` is the identity that this process already uses.
+    pub(super) async fn prepare_with(options: StartOptions, tls: Option<Arc<HostTls>>) -> Result<Self, NodeError> {
         options.settings.api.check().map_err(NodeError::ApiCertificate)?;
         let files = HostFiles::new(&options.data_dir);
         let mut record = files.record()?.ok_or_else(|| NodeError::NotJoined(options.data_dir.clone()))?;
         let previous = record.clone();
         let member = update_member(&mut record, &options)?;
-        let dialer = Dialer::new(Arc::new(HostTls::load(&files)?));
+        let tls = tls.map_or_else(|| HostTls::load(&files).map(Arc::new), Ok)?;
+        let dialer = Dialer::new(Arc::clone(&tls));
         let former = previous.member.as_ref().unwrap_or(&member);
         let place = CopyCheck { files: &files, record: &previous, member: former, options: &options, dialer }.run().await?;
         files.write_record(&record)?;
@@ -95,8 +101,7 @@ impl StartingNode {
             return Err(NodeError::WrongSecretKey(files.secret_key_path()));
         }
         let mut config = store_config(&options.data_dir, &record, &secret);
-        let builder =
-            ControlNodeBuilder::new(record.clone(), files.clone(), secret, HostTls::load(&files)?, options.settings.clone())?;
+        let builder = ControlNodeBuilder::new(record.clone(), files.clone(), secret, tls, options.settings.clone())?;
         (config.timing, config.compaction) = (options.settings.timing, options.settings.compaction);
         let api = match builder.prepare_upgrade(&config).await? {
             Some(upgrade) => ApiPort::AfterUpgrade(upgrade, member.api_listen),

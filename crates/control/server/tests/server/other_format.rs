@@ -19,7 +19,7 @@ async fn an_agent_with_another_format_gets_no_assignments_and_keeps_its_reports(
         assert_eq!(welcome.format, DataFormat::CURRENT.0);
         session.send(Said::Heartbeat(Heartbeat { sequence: 1, ..Heartbeat::default() })).await;
         let next = session.receive(Some).await;
-        assert!(matches!(next, Heard::Heartbeat(reply) if reply.sequence == 1), "{next:?}");
+        assert!(matches!(&next, Heard::Heartbeat(reply) if reply.sequence == 1), "{next:?}");
         session.send(Said::Report(ReportRequest { sequence: 2, reports: Vec::new() })).await;
         let next = session.receive(Some).await;
         assert!(matches!(&next, Heard::Report(reply) if reply.error.contains("ring host upgrade")), "{next:?}");

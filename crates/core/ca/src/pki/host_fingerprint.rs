@@ -22,14 +22,11 @@ pub struct LastStart {
     pub directory: u64,
     /// The directory has proved to be a copy. It stays one when its original is switched off.
     pub is_copy: bool,
-    /// A refused start has lacked this acknowledged log entry. A later leader would not know it. 0 if no entry was missing.
-    #[serde(default)]
-    pub missing_entry: u64,
 }
 
 impl From<HostFingerprint> for LastStart {
     fn from(now: HostFingerprint) -> Self {
-        Self { machine: now.machine, directory: now.directory, is_copy: false, missing_entry: 0 }
+        Self { machine: now.machine, directory: now.directory, is_copy: false }
     }
 }
 

@@ -185,6 +185,7 @@ fn keys() -> Vec<Command> {
             api_address: "10.0.0.9:3030".to_owned(),
             hosts_lost: false,
             drill: false,
+            keeps_members: false,
         }),
         Command::StepCa(CaStep { rotation: Revision(300), phase: CaPhase::Renew, force: true }),
     ]

@@ -34,6 +34,7 @@ pub(crate) fn commands() -> Vec<HostCommand> {
         HostCommand::DeleteEmptyVolume { id: VOLUME, force: true },
         HostCommand::NoteMark { id: VOLUME, version: ring_types::Revision(8), is_outdated: true },
         HostCommand::AcceptCopy { id: VOLUME, successor: Some(VOLUME) },
+        HostCommand::Halt(ring_state::Halt { node: "n1".into(), seen_at: AT, generation: ring_types::ClusterIncarnation(7) }),
     ]
 }
 

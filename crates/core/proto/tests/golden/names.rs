@@ -30,7 +30,7 @@ names! {
         Problems, DeleteAnonymousVolumes,
     }
     hook(HookCommand) { Create, Delete, Test, Redeliver, Settle, NoteLeader }
-    host(HostCommand) { Register, Replace, NoteCopy, DeleteEmptyVolume, NoteMark, AcceptCopy }
+    host(HostCommand) { Register, Replace, NoteCopy, DeleteEmptyVolume, NoteMark, AcceptCopy, Halt }
     ingress(IngressCommand) {
         SetRole, Configure, CreateAccount, PutCertificate, DeleteCertificate, RenewCertificate, PutDnsZone, DeleteDnsZone, RunDnsHook
     }

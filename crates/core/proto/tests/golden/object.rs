@@ -51,6 +51,7 @@ pub(crate) fn meta() -> ClusterMeta {
         remains: ring_state::Remains::default(),
         dns_zones: Vec::new(),
         drill: None,
+        halt: None,
     }
 }
 

@@ -36,6 +36,7 @@ impl Tx<'_> {
             remains: Remains::default(),
             dns_zones: Vec::new(),
             drill: None,
+            halt: None,
         };
         self.put(Row::Meta(Arc::new(meta)));
         if !request.data_key_sealed.is_empty() {

@@ -26,6 +26,7 @@ impl Tx<'_> {
             HostCommand::DeleteEmptyVolume { id, force } => self.delete_volume(*id, *force),
             HostCommand::NoteMark { id, version, is_outdated } => Ok(self.note_mark(*id, *version, *is_outdated)),
             HostCommand::AcceptCopy { id, successor } => self.accept_copy(*id, *successor),
+            HostCommand::Halt(halt) => self.halt(halt),
         }
     }
 

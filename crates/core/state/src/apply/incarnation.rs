@@ -1,4 +1,4 @@
-//! The first log entry of a new incarnation.
+//! The first log entry of a new incarnation, and the halt that can precede it.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use ring_types::{Epoch, ExitOutcome, ExitStatus, Generation, InstanceState, Kind
 use super::{CommandResult, EventSubject, Tx};
 use crate::commands::refusal::reason;
 use crate::{
-    ClusterMeta, Deployment, Drill, EventKind, EventLevel, Instance, Member, MemberState, NewIncarnation, Node, Reply, Row,
+    ClusterMeta, Deployment, Drill, EventKind, EventLevel, Halt, Instance, Member, MemberState, NewIncarnation, Node, Reply, Row,
 };
 
 /// Added to epochs and generations, so that they exceed all values of the previous incarnation. No instance changes that often,
@@ -32,9 +32,12 @@ impl Tx<'_> {
             first_member: first,
             next_member: next,
             drill: request.drill.then(drill).or_else(|| meta.drill.clone()),
+            halt: None,
             ..ClusterMeta::clone(&meta)
         })));
-        self.reset_members(request);
+        if !request.keeps_members {
+            self.reset_members(request);
+        }
         self.supersede_assignments();
         self.skip_restored_times();
         self.abandon_transfers();
@@ -43,6 +46,15 @@ impl Tx<'_> {
         }
         if !request.hosts_lost || request.drill {
             self.suspend_targets();
+        }
+        Ok(Reply::Done)
+    }
+
+    /// Keeps the latest evidence.
+    pub(super) fn halt(&mut self, halt: &Halt) -> CommandResult {
+        let meta = self.meta()?;
+        if meta.halt.as_ref().is_none_or(|known| halt.is_later_than(known)) {
+            self.put(Row::Meta(Arc::new(ClusterMeta { halt: Some(halt.clone()), ..ClusterMeta::clone(&meta) })));
         }
         Ok(Reply::Done)
     }

@@ -72,6 +72,8 @@ pub enum HostCommand {
     NoteMark { id: VolumeId, version: Revision, is_outdated: bool },
     /// Lets an outdated volume start. `successor` is the copy that its mark names.
     AcceptCopy { id: VolumeId, successor: Option<VolumeId> },
+    /// Halts the cluster, because a host is ahead of it.
+    Halt(crate::Halt),
 }
 
 /// The request of an agent to run a node.

@@ -1,19 +1,19 @@
 //! Incarnations of a cluster. A new one starts after a restore from a snapshot, or after a recovery from permanent quorum loss.
 
-use ring_types::{ClusterIncarnation, MemberId, Name, NodeId};
+use ring_types::{ClusterIncarnation, MemberId, Name, NodeId, Timestamp};
 
-use crate::{Deployment, MemberState, State};
+use crate::{Command, Deployment, HostCommand, MemberState, State};
 
 /// Distance between the member ids of two incarnations. The previous incarnation may have assigned ids that this state does not
 /// contain. So a new one continues after the next multiple.
 pub const MEMBER_ID_STEP: u64 = 1_000;
 
-/// Data for the first log entry of a new incarnation, which has one control node.
+/// Data for the first log entry of a new incarnation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewIncarnation {
     /// The new incarnation. Its number is higher than the current one.
     pub generation: ClusterIncarnation,
-    /// The only control node. A recovered one keeps its id, and a new host uses [`State::next_incarnation_member`].
+    /// The control node that begins it. A recovered one keeps its id, and a new host uses [`State::next_incarnation_member`].
     pub member: MemberId,
     /// Name of the control node.
     pub name: Name,
@@ -25,6 +25,20 @@ pub struct NewIncarnation {
     pub hosts_lost: bool,
     /// The former cluster runs on, and this one is a [`Drill`].
     pub drill: bool,
+    /// The other control nodes stay, and take the state of this one.
+    pub keeps_members: bool,
+}
+
+/// An agent has seen a log entry that the cluster has lost, so its control nodes run from an old copy. Their state would start
+/// old versions and repeat jobs, so nothing changes until a user begins a new incarnation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Halt {
+    /// The name of the node of that agent, or its id if it has joined after the copy.
+    pub node: String,
+    /// The time of the lost entry.
+    pub seen_at: Timestamp,
+    /// The incarnation of the lost entry. The next one has to be higher.
+    pub generation: ClusterIncarnation,
 }
 
 /// A cluster that runs beside the one whose snapshot it has. It starts no instance, run, delivery or order by itself.
@@ -34,6 +48,12 @@ pub struct Drill {
     pub vacant: Vec<NodeId>,
     /// The deployments that a user has started, as `NAMESPACE/NAME`.
     pub released: Vec<String>,
+}
+
+impl Halt {
+    pub fn is_later_than(&self, other: &Self) -> bool {
+        (self.generation.number(), self.seen_at) > (other.generation.number(), other.seen_at)
+    }
 }
 
 impl Deployment {
@@ -51,6 +71,30 @@ impl State {
 
     pub fn drill(&self) -> Option<&Drill> {
         self.meta()?.drill.as_ref()
+    }
+
+    pub fn halt(&self) -> Option<&Halt> {
+        self.meta()?.halt.as_ref()
+    }
+
+    /// The halt that refuses a command. Logins, alerts and the recovery still work.
+    pub fn halt_for(&self, command: &Command) -> Option<&Halt> {
+        self.halt().filter(|_| {
+            !matches!(
+                command.without_audit(),
+                Command::CreateToken(_)
+                    | Command::RevokeTokens { .. }
+                    | Command::NoteTokenUse { .. }
+                    | Command::UpdateUser(_)
+                    | Command::RecordAudit { .. }
+                    | Command::Problems(_)
+                    | Command::Hook(_)
+                    | Command::UpdateMember { .. }
+                    | Command::ActivateMember { .. }
+                    | Command::Host(HostCommand::Halt(_))
+                    | Command::BeginGeneration(_)
+            )
+        })
     }
 
     pub fn is_held_for_drill(&self, deployment: &Deployment) -> bool {

@@ -238,7 +238,7 @@ impl ImageCommand {
 impl HostCommand {
     fn properties(&self) -> Properties<'_> {
         let (access, objects) = match self {
-            Self::Register(_) | Self::NoteCopy { .. } => (Unchanged, Objects::None),
+            Self::Register(_) | Self::NoteCopy { .. } | Self::Halt(_) => (Unchanged, Objects::None),
             // The reply names the node.
             Self::Replace(_) => (Revoked, Objects::None),
             Self::DeleteEmptyVolume { id, .. } => (Unchanged, Objects::Volume(*id)),

@@ -108,6 +108,10 @@ problems! {
     NodeFormat = "node_format", true, Some(2), State;
     /// Data has no backup, and none is scheduled.
     NoBackup = "no_backup", false, None, State;
+    /// The control nodes have an older state than an agent has seen, so the cluster waits for a recovery.
+    ClusterBehind = "cluster_behind", true, Some(0), State;
+    /// A control node has another state than the leader, or has given one up.
+    StatesDiffer = "states_differ", true, Some(0), Raft;
 }
 
 /// The data that shows a problem. Each control node has the state, and only the leader measures the others.

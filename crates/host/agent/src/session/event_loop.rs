@@ -20,6 +20,7 @@ use super::addresses::Addresses;
 use super::exec::ExecSessions;
 use super::heartbeats::{Heartbeats, MAX_MISSED_HEARTBEATS};
 use super::leftovers::Leftovers;
+use super::marks::Marks;
 use super::requests::AgentRequests;
 use super::streams::Streams;
 use super::views::Views;
@@ -44,6 +45,7 @@ pub(super) struct SessionLoop {
     logs: Streams,
     execs: ExecSessions,
     leftovers: Leftovers,
+    marks: Arc<Marks>,
     requests: AgentRequests,
     epoch: u64,
     pub(super) heartbeats: Heartbeats,
@@ -109,6 +111,7 @@ impl SessionLoop {
             logs: logs::streams(open.logs.clone()),
             execs: ExecSessions::new(open.logs.clone()),
             leftovers: Leftovers::new(&open.welcome),
+            marks: Arc::clone(&open.marks),
             requests,
             epoch: open.welcome.epoch,
             heartbeats: Heartbeats::default(),
@@ -223,8 +226,12 @@ impl SessionLoop {
             None => return Err(SessionEnd::Disconnected("the control node closed the session".into())),
         };
         match message {
-            Some(Theirs::Heartbeat(reply)) => self.heartbeats.record_reply(reply, &self.context.last_heartbeat),
+            Some(Theirs::Heartbeat(reply)) => {
+                self.marks.remember(&reply.mark);
+                self.heartbeats.record_reply(&reply, &self.context.last_heartbeat);
+            }
             Some(Theirs::Assignments(message)) => {
+                self.marks.save(&message.mark);
                 let assigned = wire::read_assignments(message)
                     .map_err(|reason| SessionEnd::Disconnected(format!("unreadable assignments: {reason}")))?;
                 tracing::debug!(revision = %assigned.revision, complete = assigned.complete, named = assigned.listed.len(), "assignments");

@@ -52,7 +52,7 @@ impl Heartbeats {
     }
 
     /// Records a contact with the cluster, unless the control node has no leader.
-    pub(super) fn record_reply(&mut self, reply: HeartbeatReply, last: &LastHeartbeat) {
+    pub(super) fn record_reply(&mut self, reply: &HeartbeatReply, last: &LastHeartbeat) {
         if let Some(sent) = self.receive(reply, since_boot())
             && !reply.no_leader
         {
@@ -61,7 +61,7 @@ impl Heartbeats {
     }
 
     /// A reply also answers all earlier heartbeats. Returns the send time of the newest one that was still open.
-    fn receive(&mut self, reply: HeartbeatReply, now: SinceBoot) -> Option<SinceBoot> {
+    fn receive(&mut self, reply: &HeartbeatReply, now: SinceBoot) -> Option<SinceBoot> {
         let count = reply.sequence.saturating_sub(self.answered).min(self.open.len() as u64);
         let sent = self.open.drain(..count as usize).next_back()?;
         self.answered += count;
@@ -78,11 +78,11 @@ mod tests {
     #[test]
     fn a_reply_answers_all_earlier_heartbeats_and_sets_the_pause() {
         let (mut heartbeats, at) = (Heartbeats::default(), Duration::from_millis);
-        let reply = |sequence| HeartbeatReply { sequence, may_skip: 2, no_leader: false };
+        let reply = |sequence| HeartbeatReply { sequence, may_skip: 2, ..HeartbeatReply::default() };
         assert_eq!([0, 10, 20].map(|time| heartbeats.send(at(time)).sequence), [1, 2, 3]);
-        assert_eq!(heartbeats.receive(reply(2), at(30)), Some(at(10)));
-        assert_eq!(heartbeats.receive(reply(1), at(31)), None);
-        assert_eq!(heartbeats.receive(reply(9), at(90)), Some(at(20)));
+        assert_eq!(heartbeats.receive(&reply(2), at(30)), Some(at(10)));
+        assert_eq!(heartbeats.receive(&reply(1), at(31)), None);
+        assert_eq!(heartbeats.receive(&reply(9), at(90)), Some(at(20)));
         assert_eq!([(); 3].map(|()| heartbeats.skip()), [true, true, false]);
         let next = heartbeats.send(at(100));
         assert_eq!((next.sequence, next.round_trip_ms, heartbeats.unanswered()), (4, 20, 1));

@@ -8,6 +8,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 use tonic::Streaming;
 
+use super::marks::Marks;
 use crate::config::ControlConnector;
 
 /// Limits of the heartbeat interval that a control node may request.
@@ -34,6 +35,7 @@ pub(super) struct OpenSession {
     pub(super) logs: mpsc::Sender<AgentMessage>,
     pub(super) welcome: Welcome,
     pub(super) connector: Arc<dyn ControlConnector>,
+    pub(super) marks: Arc<Marks>,
 }
 
 impl OpenSession {

@@ -1,4 +1,5 @@
-//! The session with a control node of another data format. It carries heartbeats, which have the same form in all formats.
+//! The session with a control node of another data format, or of a halted cluster. It carries heartbeats, which have the same form in
+//! all formats.
 //!
 //! So the node is not lost, and its instances keep running. The ledger keeps each report for a later session.
 //!
@@ -31,7 +32,7 @@ pub(super) async fn run(mut open: OpenSession, context: &Context, instances: &In
                     return Err(SessionEnd::Disconnected("the control node closed the session".into()));
                 };
                 match message.message {
-                    Some(Theirs::Heartbeat(reply)) => heartbeats.record_reply(reply, &context.last_heartbeat),
+                    Some(Theirs::Heartbeat(reply)) => heartbeats.record_reply(&reply, &context.last_heartbeat),
                     Some(Theirs::Network(update)) if is_older => Views::update_network(context, update)?,
                     Some(Theirs::Ingress(part)) if is_older => views.update_ingress(context, part)?,
                     Some(Theirs::Goodbye(goodbye)) => return Err(SessionEnd::from(goodbye)),

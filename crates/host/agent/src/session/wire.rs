@@ -180,7 +180,7 @@ mod tests {
     }
 
     fn complete(assignments: Vec<wire::Assignment>) -> wire::Assignments {
-        wire::Assignments { kept_volumes: None, revision: 10, complete: true, assignments, removed: Vec::new() }
+        wire::Assignments { revision: 10, complete: true, assignments, ..wire::Assignments::default() }
     }
 
     #[test]

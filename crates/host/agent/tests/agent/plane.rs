@@ -207,8 +207,7 @@ impl Plane {
         state.revision += 1;
         state.instances.remove(&instance);
         let removed = vec![instance.to_string()];
-        let message =
-            Assignments { kept_volumes: None, revision: state.revision, complete: false, assignments: Vec::new(), removed };
+        let message = Assignments { revision: state.revision, removed, ..Assignments::default() };
         drop(state);
         self.push(Ours::Assignments(message));
     }
@@ -221,8 +220,7 @@ impl Plane {
 
     pub(crate) fn push_assignment(&self, assignment: Assignment) {
         let revision = self.state().revision;
-        let message =
-            Assignments { kept_volumes: None, revision, complete: false, assignments: vec![assignment], removed: Vec::new() };
+        let message = Assignments { revision, assignments: vec![assignment], ..Assignments::default() };
         self.push(Ours::Assignments(message));
     }
 
@@ -397,7 +395,7 @@ impl Plane {
         let welcome =
             Welcome { epoch, generation, heartbeat_interval_ms: 50, control_addresses, node_name, format, ..Welcome::default() };
         let kept_volumes = Some(KeptVolumes { names: state.kept.clone() });
-        let complete = Assignments { kept_volumes, revision, complete: true, assignments, removed: Vec::new() };
+        let complete = Assignments { kept_volumes, revision, complete: true, assignments, ..Assignments::default() };
         for message in [Ours::Welcome(welcome), Ours::Assignments(complete)] {
             push.try_send(Ok(ControlMessage { message: Some(message) })).unwrap();
         }
@@ -412,6 +410,7 @@ impl Plane {
                 let mut state = self.state();
                 state.heartbeats += 1;
                 (!state.faults.silent).then_some(Ours::Heartbeat(HeartbeatReply {
+                    mark: Vec::new(),
                     sequence: beat.sequence,
                     may_skip: 0,
                     no_leader: state.faults.no_leader,

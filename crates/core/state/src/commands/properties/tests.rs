@@ -276,6 +276,7 @@ fn keys_and_webhooks() -> Vec<Case> {
         api_address: String::new(),
         hosts_lost: false,
         drill: false,
+        keeps_members: false,
     };
     let hook = "webhook https://hooks.example";
     vec![

@@ -413,6 +413,10 @@ reasons! {
     1601 VolumesInUse { deployment } Conflict
         "worker '{deployment}' uses its anonymous volumes; delete both with `ring rm {deployment} --delete-data`";
 
+    1700 ClusterHalted { node } Conflict
+        "the cluster runs from an old copy of its data, which lacks changes that node '{node}' has seen, so it changes nothing; \
+         run `ring cluster recover` on a control node";
+
     // No rule gives these reasons. Migrated replies and audit lines can have them.
     537 CanaryIngressTooOld { deployment, node } Conflict
         "deployment '{deployment}': update.canary: the agent of ingress node '{node}' is too old to divide requests; start it \

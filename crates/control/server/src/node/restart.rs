@@ -1,0 +1,102 @@
+//! Starts a control node again within its process, after its store was replaced. The agent of the host keeps running.
+
+use std::fs::{File, TryLockError};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use ring_ca::pki::{HostFiles, HostRecord};
+use ring_ca::tls::HostTls;
+use ring_store::{Store, StoreError};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use super::{ControlNode, NodeError, Settings, StartOptions, StartingNode};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Why a control node has to start again.
+pub(super) enum Cause {
+    /// [`StoreError::Diverged`] or [`StoreError::Superseded`].
+    OtherHistory(StoreError),
+    /// `ring cluster recover` needs the store.
+    Recovery,
+}
+
+#[derive(Clone)]
+pub(super) struct Restart {
+    pub(super) data_dir: PathBuf,
+    pub(super) settings: Settings,
+    /// The agent shares it, and so gets each renewed certificate.
+    pub(super) tls: Arc<HostTls>,
+}
+
+impl Restart {
+    /// `store` is shut down.
+    pub(super) async fn run(self, store: Store, cause: Cause) -> Result<ControlNode, NodeError> {
+        let Self { data_dir, settings, tls } = self;
+        match cause {
+            Cause::OtherHistory(error) => {
+                tracing::warn!("{error}; this control node takes the state of the others");
+                spawn_blocking(move || store.set_aside())
+                    .await
+                    .map_err(|_| NodeError::TaskStopped("the saving of the state"))??;
+                let files = HostFiles::new(&data_dir);
+                if let (StoreError::Superseded { generation }, Some(record)) = (error, files.record()?) {
+                    files.write_record(&HostRecord { generation, ..record })?;
+                }
+            }
+            Cause::Recovery => {
+                tracing::info!("this control node waits for the end of `ring cluster recover`");
+                while RecoveryLock::is_held(&data_dir) {
+                    sleep(POLL_INTERVAL).await;
+                }
+            }
+        }
+        let options =
+            StartOptions { data_dir, advertise: None, control_nodes: Vec::new(), api_listen: None, moved: false, settings };
+        StartingNode::prepare_with(options, Some(tls)).await?.start().await
+    }
+}
+
+/// While a command holds this lock, the control node of a halted cluster leaves its store to that command. However the command ends,
+/// the control node then starts again.
+pub(super) struct RecoveryLock {
+    _file: File,
+}
+
+impl RecoveryLock {
+    fn path(data_dir: &Path) -> PathBuf {
+        data_dir.join("recovery.lock")
+    }
+
+    /// Fails unless the cluster has halted.
+    pub(super) fn take(data_dir: &Path) -> io::Result<Self> {
+        let file = File::open(Self::path(data_dir))?;
+        file.lock().map(|()| Self { _file: file })
+    }
+
+    fn is_held(data_dir: &Path) -> bool {
+        File::open(Self::path(data_dir)).is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
+    }
+
+    /// Offers the lock while the cluster is halted, and returns when a command has taken it.
+    pub(super) async fn requested(store: Store, data_dir: PathBuf) {
+        let path = Self::path(&data_dir);
+        if store.local_state().halt().is_none() {
+            let _ = tokio::fs::remove_file(&path).await;
+        }
+        while store.local_state().halt().is_none() {
+            sleep(POLL_INTERVAL).await;
+        }
+        loop {
+            // A full disk can prevent the file for a while.
+            let _ = File::create_new(&path);
+            if Self::is_held(&data_dir) {
+                return;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
