@@ -2,7 +2,7 @@
 
 use crate::common;
 use crate::common::{World, job, join_token, name, worker};
-use ring_state::{Action, Command, EnrolMember, MemberState, NewIncarnation, RefusalCode, Reply};
+use ring_state::{Action, Command, EnrolMember, Halt, HostCommand, MemberState, NewIncarnation, RefusalCode, Reply};
 use ring_types::{
     ClusterIncarnation, Epoch, ExitOutcome, Generation, InstanceState, MemberId, Schedule, Specification, Timestamp, UnknownExit,
 };
@@ -12,7 +12,11 @@ fn second() -> ClusterIncarnation {
 }
 
 fn begin(world: &mut World, generation: ClusterIncarnation, member: u64) -> Reply {
-    world.run(Command::BeginGeneration(NewIncarnation {
+    world.run(Command::BeginGeneration(incarnation(generation, member)))
+}
+
+fn incarnation(generation: ClusterIncarnation, member: u64) -> NewIncarnation {
+    NewIncarnation {
         generation,
         member: MemberId(member),
         name: name("left"),
@@ -21,7 +25,7 @@ fn begin(world: &mut World, generation: ClusterIncarnation, member: u64) -> Repl
         hosts_lost: false,
         drill: false,
         keeps_members: false,
-    }))
+    }
 }
 
 fn enrol(world: &mut World) -> MemberId {
@@ -104,4 +108,25 @@ fn a_restored_schedule_repeats_no_run() {
     begin(&mut world, second(), 1);
     let start = Action::AdvanceSchedule { deployment, time, run: Some(common::deployment_id(2)), missed: String::new() };
     assert_eq!(world.plan(vec![start]), 1, "the action must be skipped");
+}
+
+#[test]
+fn a_halt_refuses_changes_and_keeps_its_latest_evidence_until_a_new_incarnation() {
+    let mut world = World::new();
+    assert_eq!(enrol(&mut world), MemberId(2));
+    let halt = |node: &str, at, generation| Halt { node: node.into(), seen_at: Timestamp(at), generation };
+    let first = ClusterIncarnation::FIRST;
+    for evidence in [halt("a", 5, first), halt("b", 1, second()), halt("c", 9, first)] {
+        assert_eq!(world.run(Command::Host(HostCommand::Halt(evidence))), Reply::Done);
+    }
+    assert_eq!(world.state.halt().unwrap().node, "b");
+    let create = || Command::CreateNamespace { name: name("new") };
+    for command in [create(), Command::Plan { actions: Vec::new() }, Command::SetNodeStatus { changes: Vec::new() }] {
+        assert!(matches!(world.run(command), Reply::Refused(refusal) if refusal.to_string().contains("ring cluster recover")));
+    }
+
+    let begin = NewIncarnation { keeps_members: true, ..incarnation(second().after(1), 1) };
+    assert_eq!(world.run(Command::BeginGeneration(begin)), Reply::Done);
+    assert!(!world.state.is_removed_member(MemberId(2)) && world.state.halt().is_none());
+    assert!(!matches!(world.run(create()), Reply::Refused(_)));
 }

@@ -230,8 +230,9 @@ fn recover_cluster(settings: &NodeSettings, args: &ClusterRecover) -> Result<(),
         return Err(("that is not the id of this cluster: nothing was changed".to_owned(), Some(hint)));
     }
     let generation = recovery.run().map_err(|error| failure(&error))?;
-    if plan.is_running {
-        print_note(&format!("The cluster continues with generation {generation}. Next step: apply your current files."));
+    if plan.halt.is_some() {
+        let start = if plan.is_running { "" } else { "start ring on this host, and " };
+        print_note(&format!("The cluster continues with generation {generation}. Next step: {start}apply your current files."));
         print_note(
             "Backups are suspended until `ring backup target resume NAME`. Revoked tokens and old passwords can be valid again.",
         );
@@ -247,9 +248,6 @@ fn recover_cluster(settings: &NodeSettings, args: &ClusterRecover) -> Result<(),
 fn plan_lines(plan: &RecoveryPlan) -> Vec<String> {
     let (id, name) = &plan.member;
     let mut lines = vec![format!("Cluster {}, generation {}.", plan.cluster, plan.generation)];
-    if !plan.is_running {
-        lines.push(format!("Control node {id} ({name}) becomes its only control node."));
-    }
     if let Some(halt) = &plan.halt {
         lines.push(format!(
             "Its data is an old copy, and node '{}' has seen a later change of {}. All changes since the copy are lost.",
@@ -257,8 +255,10 @@ fn plan_lines(plan: &RecoveryPlan) -> Vec<String> {
             halt.seen_at.whole_seconds()
         ));
         lines.push("Newer instances stop, and the versions that `ring ps` shows start on the present data.".to_owned());
+        lines.push("Nodes that have joined since stop their instances, and have to join again.".to_owned());
         lines.push("Jobs that were waiting at the time of the copy run, even if they have run since.".to_owned());
     } else {
+        lines.push(format!("Control node {id} ({name}) becomes its only control node."));
         lines.push(format!("Its last log entry: index {}, term {}, {}. Later changes are lost.", plan.index, plan.term, plan.at));
     }
     if !plan.lost_members.is_empty() {

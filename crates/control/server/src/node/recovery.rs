@@ -13,7 +13,7 @@ use ring_types::{ClusterId, ClusterIncarnation, MemberId, Name, Timestamp};
 use super::NodeError;
 use super::copy_check::{node_replacement, record_start};
 use super::host::store_dir;
-use super::restart::RecoveryLock;
+use super::restart::{Presence, RecoveryLock};
 use super::restore::{audited, incarnation};
 
 /// A control node needs up to this time to close its store.
@@ -45,7 +45,7 @@ pub struct RecoveryPlan {
     pub at: Timestamp,
     /// Why the cluster has halted.
     pub halt: Option<Halt>,
-    /// The control node runs, and continues by itself together with the other ones.
+    /// The control node runs, and continues by itself.
     pub is_running: bool,
     /// The control nodes that the cluster loses: id, name and cluster address.
     pub lost_members: Vec<(MemberId, String, String)>,
@@ -63,20 +63,21 @@ impl Recovery {
         let member = record.member.clone().ok_or_else(|| NodeError::NotControl(data_dir.to_owned()))?;
         let cipher = super::init::store_cipher(&super::host::secret_key(&files, settings)?);
         let open = || OfflineStore::open(&store_dir(data_dir), &cipher, record.cluster, member.id);
-        let is_locked = |opened: &Result<_, _>| matches!(opened, Err(StoreError::Locked { .. }));
-        let mut opened = open();
-        let lock = is_locked(&opened).then(|| RecoveryLock::take(data_dir).ok()).flatten();
-        let deadline = Instant::now() + STOP_TIMEOUT;
-        // Each attempt waits a moment for the store.
-        while lock.is_some() && is_locked(&opened) && Instant::now() < deadline {
+        let why = "it runs, and the cluster has not halted; see `ring status`, and stop it only if the quorum is lost for good";
+        let not_halted = || NodeError::CannotRecover { id: member.id, why };
+        let lock = Presence::exists(data_dir).then(|| RecoveryLock::take(data_dir).map_err(|_| not_halted())).transpose()?;
+        let (mut opened, deadline) = (open(), Instant::now() + STOP_TIMEOUT);
+        // Each attempt waits a moment for the store. The control node withdraws the lock if another command has ended the halt.
+        while lock.is_some() && matches!(opened, Err(StoreError::Locked { .. })) && Instant::now() < deadline {
+            if !RecoveryLock::is_offered(data_dir) {
+                return Err(not_halted());
+            }
             opened = open();
         }
-        if is_locked(&opened) {
-            let why =
-                "it runs, and the cluster has not halted; see `ring status`, and stop it only if the quorum is lost for good";
-            return Err(NodeError::CannotRecover { id: member.id, why });
-        }
         let store = opened?;
+        if lock.is_some() && store.state.halt().is_none() {
+            return Err(not_halted());
+        }
         let known = store.state.member(member.id).map(|known| known.state);
         if known != Some(MemberState::Active) {
             return Err(NodeError::CannotRecover { id: member.id, why: "its data shows that it is not a voter" });
@@ -100,7 +101,7 @@ impl Recovery {
     /// Returns the effects of the recovery.
     pub fn plan(&self) -> RecoveryPlan {
         let (term, index) = self.store.last();
-        let lost = self.others().filter(|_| self.lock.is_none());
+        let lost = self.others().filter(|_| self.store.state.halt().is_none());
         RecoveryPlan {
             cluster: self.record.cluster,
             generation: self.store.state.incarnation(),
@@ -119,11 +120,13 @@ impl Recovery {
     /// # Errors
     /// [`NodeError`] when the data directory cannot be written.
     pub fn run(self) -> Result<ClusterIncarnation, NodeError> {
-        let Self { lock, files, record, member, store } = self;
+        let Self { lock: _lock, files, record, member, store } = self;
         let name = Name::new(&member.name).map_err(|reason| NodeError::Name { name: member.name.clone(), why: reason })?;
         let seen = store.state.halt().map_or_default(|halt| halt.generation);
         let generation = max_by_key(store.state.incarnation(), seen, |one| one.number()).after(rand::random());
-        let begin = NewIncarnation { keeps_members: lock.is_some(), ..incarnation(generation, &name, &member) };
+        // A quorum has committed the halt, so the other control nodes exist.
+        let keeps_members = store.state.halt().is_some();
+        let begin = NewIncarnation { keeps_members, ..incarnation(generation, &name, &member) };
         let entry = audited("ring cluster recover", "cluster.recover", begin);
         // A recovery from a copy of the directory makes this host the original, also for its node.
         let machine = files.fingerprint()?.machine;
@@ -131,7 +134,7 @@ impl Recovery {
         let replacement = node_replacement(&store.state, &files, &record)?.filter(|_| has_moved);
         store.reinitialize(&member.name, &member.address, std::iter::once(entry).chain(replacement).collect(), wall_clock())?;
         record_start(&files);
-        let control_addresses = if lock.is_some() { record.control_addresses.clone() } else { vec![member.address.clone()] };
+        let control_addresses = if keeps_members { record.control_addresses.clone() } else { vec![member.address.clone()] };
         files.write_record(&HostRecord { generation, control_addresses, ..record })?;
         Ok(generation)
     }

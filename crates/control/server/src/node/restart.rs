@@ -12,6 +12,7 @@ use ring_store::{Store, StoreError};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use super::host::store_dir;
 use super::{ControlNode, NodeError, Settings, StartOptions, StartingNode};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -60,6 +61,21 @@ impl Restart {
     }
 }
 
+/// Shows that the process of a control node runs, also while its store is closed.
+pub(super) struct Presence {
+    _folder: Option<File>,
+}
+
+impl Presence {
+    pub(super) fn announce(data_dir: &Path) -> Self {
+        Self { _folder: File::open(store_dir(data_dir)).ok().filter(|folder| folder.lock_shared().is_ok()) }
+    }
+
+    pub(super) fn exists(data_dir: &Path) -> bool {
+        File::open(store_dir(data_dir)).is_ok_and(|folder| matches!(folder.try_lock(), Err(TryLockError::WouldBlock)))
+    }
+}
+
 /// While a command holds this lock, the control node of a halted cluster leaves its store to that command. However the command ends,
 /// the control node then starts again.
 pub(super) struct RecoveryLock {
@@ -75,6 +91,10 @@ impl RecoveryLock {
     pub(super) fn take(data_dir: &Path) -> io::Result<Self> {
         let file = File::open(Self::path(data_dir))?;
         file.lock().map(|()| Self { _file: file })
+    }
+
+    pub(super) fn is_offered(data_dir: &Path) -> bool {
+        Self::path(data_dir).exists()
     }
 
     fn is_held(data_dir: &Path) -> bool {

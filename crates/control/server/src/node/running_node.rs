@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::cluster_port::DRAIN_TIMEOUT;
 use super::leadership::release_leadership;
-use super::restart::{Cause, RecoveryLock, Restart};
+use super::restart::{Cause, Presence, RecoveryLock, Restart};
 use super::threads::Threads;
 use super::{AgentHost, NodeError};
 
@@ -77,6 +77,7 @@ impl ControlNode {
     /// [`NodeError`] when the cluster has removed this control node, its store failed, or a component stopped. The process
     /// must then exit.
     pub async fn run(mut self, shutdown: impl Future<Output = ()> + Send) -> Result<(), NodeError> {
+        let _presence = Presence::announce(self.data_dir());
         let (mut shutdown, stores) = (pin!(shutdown), self.stores.clone());
         loop {
             let ended = tokio::select! {

@@ -25,6 +25,10 @@ pub(crate) fn registration() -> HostCommand {
     }))
 }
 
+fn halt() -> ring_state::Halt {
+    ring_state::Halt { node: "n1".into(), seen_at: AT, generation: ring_types::ClusterIncarnation(7) }
+}
+
 pub(crate) fn commands() -> Vec<HostCommand> {
     let (token, member, labels) = (Some(JOIN_TOKEN), Some(MemberId(2)), map(&[("zone", "a")]));
     vec![
@@ -34,11 +38,11 @@ pub(crate) fn commands() -> Vec<HostCommand> {
         HostCommand::DeleteEmptyVolume { id: VOLUME, force: true },
         HostCommand::NoteMark { id: VOLUME, version: ring_types::Revision(8), is_outdated: true },
         HostCommand::AcceptCopy { id: VOLUME, successor: Some(VOLUME) },
-        HostCommand::Halt(ring_state::Halt { node: "n1".into(), seen_at: AT, generation: ring_types::ClusterIncarnation(7) }),
+        HostCommand::Halt(halt()),
     ]
 }
 
-pub(crate) fn rows() -> [(&'static str, Row); 3] {
+pub(crate) fn rows() -> [(&'static str, Row); 4] {
     let copy = Some(RejectedCopy { address: "192.0.2.7".into(), at: AT });
     let host = NodeHost { key: Some(KEY), fingerprint: Some(FINGERPRINT), ledger_since: Epoch(4), copy };
     let remains = Remains {
@@ -48,6 +52,7 @@ pub(crate) fn rows() -> [(&'static str, Row); 3] {
     [
         ("node_host", Row::Node(Arc::new(Node { host, ..object::node() }))),
         ("meta_remains", Row::Meta(Arc::new(ClusterMeta { remains, ..object::meta() }))),
+        ("meta_halt", Row::Meta(Arc::new(ClusterMeta { halt: Some(halt()), ..object::meta() }))),
         ("join_token_replaces", Row::JoinToken(Arc::new(JoinToken { replaces: Some(NODE), ..object::join_token() }))),
     ]
 }
