@@ -30,6 +30,13 @@ fn copy_files(from: &Path, to: &Path) {
 
 /// Returns a stopped host with a copy of the data directory of `original`, and with its own ports.
 fn clone_of(original: &RingNode, role: Role, number: usize) -> RingNode {
+    let copy = empty_host(original, role, number);
+    copy_files(original.data_dir(), copy.data_dir());
+    copy
+}
+
+/// Returns a stopped host beside `original`.
+pub(super) fn empty_host(original: &RingNode, role: Role, number: usize) -> RingNode {
     let name = format!("{}-copy{number}", original.name());
     let dir = original.data_dir().ancestors().nth(2).unwrap().join(&name);
     let ports = ports::free(2).unwrap();
@@ -46,9 +53,7 @@ fn clone_of(original: &RingNode, role: Role, number: usize) -> RingNode {
         tls: false,
         binary: None,
     };
-    let copy = RingNode::new(site, role, PASSWORD).unwrap();
-    copy_files(original.data_dir(), copy.data_dir());
-    copy
+    RingNode::new(site, role, PASSWORD).unwrap()
 }
 
 fn assert_rejected(copy: &RingNode, says: &str) {

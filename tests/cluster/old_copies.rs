@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use ring_testkit::flags::Role;
 use ring_testkit::old_copy::{OldCopy, problem, recover};
 use ring_testkit::work::{Gate, IN_TIME, NAMESPACE, Runtime, job, worker};
 use ring_testkit::{Cluster, RingNode, wait};
@@ -95,6 +96,24 @@ fn a_leader_that_has_overtaken_its_agent_halts_too() {
     create_namespaces(&cluster, 0, "late", (seen + 1 - revision()) as usize);
     cluster.agent(0).start().unwrap();
     check_halt_and_recovery(&cluster, &file);
+}
+
+#[test]
+fn a_node_that_is_newer_than_the_copy_stops_its_instances_only_after_the_recovery() {
+    let (cluster, dir) = (Cluster::loopback(1, 0).unwrap(), tempfile::tempdir().unwrap());
+    let (file, control) = (dir.path().join("data"), cluster.control(0));
+    let copy = OldCopy::take(control, "store").unwrap();
+    let agent = super::cloned_hosts::empty_host(control, Role::Agent, 0);
+    agent.join(&[control.cluster_address()], &cluster.join_token(Role::Agent).unwrap()).unwrap();
+    let script = format!("trap 'echo end >>{0}; exit' TERM; echo v1 >>{0}; sleep 999 & wait", file.display());
+    cluster.wait_status(&cluster.apply_one(worker("db", Runtime::Process, &script)).unwrap(), "running").unwrap();
+
+    copy.restore().and_then(|()| control.start()).unwrap();
+    wait::eventually(IN_TIME, "the halt", || problem(&cluster, "cluster_behind")).unwrap();
+    assert_eq!(writers(&file), ["v1"]);
+    recover(&cluster, 0).unwrap();
+    assert_eq!(agent.wait_exit(IN_TIME).unwrap().code(), Some(6));
+    assert_eq!(writers(&file), ["v1", "end"]);
 }
 
 #[test]

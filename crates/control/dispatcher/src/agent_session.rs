@@ -84,7 +84,8 @@ impl AgentSession {
         let reads_views = info.network.is_some();
         let turn = tokio::time::timeout(TURN_TIMEOUT, self.context.registrations.acquire()).await;
         let turn = turn.map_err(|_| SessionEnd::goodbye("this control node is busy with other new sessions"))?;
-        let (epoch, revision) = applicant.register(&self.context, info).await?;
+        let (epoch, revision) =
+            applicant.register(&self.context, info).await.map_err(|end| self.explain(end, hello.generation))?;
         let stopping = || SessionEnd::goodbye("this control node is stopping");
         crate::wait_applied(&self.context.store, revision).await.ok_or_else(stopping)?;
         self.context.heartbeats.record(self.node, epoch, Vec::new(), None);
@@ -103,6 +104,14 @@ impl AgentSession {
         }
         workers.spawn(ingress::send_views(self.context.clone(), self.node, self.out.clone()));
         self.event_loop(incoming, changes, sent, registered).await
+    }
+
+    /// Tells a node that a restore has forgotten from one that a user has removed. `followed` is the incarnation of the agent.
+    fn explain(&self, refusal: SessionEnd, followed: u64) -> SessionEnd {
+        let state = self.context.store.local_state();
+        let is_earlier = ClusterIncarnation(followed).number() < state.incarnation().number();
+        let is_forgotten = is_earlier && state.drill().is_none() && state.last_node_name(self.node).is_none();
+        if is_forgotten && matches!(refusal, SessionEnd::Goodbye { fatal: true, .. }) { SessionEnd::Forgotten } else { refusal }
     }
 
     /// Sends the first messages of every session. The state is dropped at the end, because a long session would keep all old

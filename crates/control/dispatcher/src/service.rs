@@ -48,8 +48,13 @@ impl AgentService for AgentApi {
         tokio::spawn(async move {
             let goodbye = match session.run(incoming).await {
                 SessionEnd::Closed => return tracing::info!(%node, "the agent's session ended"),
-                SessionEnd::Goodbye { reason, fatal } => Goodbye { reason, fatal, is_copy: false },
-                SessionEnd::Copy(reason) => Goodbye { reason, fatal: true, is_copy: true },
+                SessionEnd::Goodbye { reason, fatal } => Goodbye { reason, fatal, ..Goodbye::default() },
+                SessionEnd::Copy(reason) => Goodbye { reason, fatal: true, is_copy: true, stops_instances: false },
+                SessionEnd::Forgotten => {
+                    let reason =
+                        "this node was removed from the cluster, which has returned to a time before its join".to_owned();
+                    Goodbye { reason, fatal: true, is_copy: false, stops_instances: true }
+                }
             };
             tracing::info!(%node, "ended the agent's session: {}", goodbye.reason);
             // A disconnected agent sees only the closed stream.

@@ -12,6 +12,8 @@ pub(super) enum SessionEnd {
     },
     /// The data directory of the agent is a copy, and the original runs.
     Copy(String),
+    /// The node has joined after the state from which the cluster was restored.
+    Forgotten,
 }
 
 impl SessionEnd {

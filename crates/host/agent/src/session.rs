@@ -211,6 +211,10 @@ impl Sessions {
                 if goodbye.is_copy {
                     self.runs.reject(&goodbye.reason);
                 }
+                if goodbye.stops_instances {
+                    tracing::warn!("{}; stopping all instances", goodbye.reason);
+                    crate::host::shutdown::stop_all(&self.instances).await;
+                }
                 Err(SessionEnd::NodeRemoved(goodbye.reason))
             }
             Some(control_message::Message::Goodbye(goodbye)) => Err(lost("goodbye", goodbye.reason)),

@@ -50,6 +50,12 @@ pub(crate) async fn run(context: &Context, instances: &Instances, drain_on_stop:
     wait_until(|| stopped.iter().all(|instance| instances.has_recorded_exit(*instance)) && is_reported()).await;
 }
 
+/// Stops all instances without the cluster.
+pub(crate) async fn stop_all(instances: &Instances) {
+    instances.announce(Shutdown::Waiting);
+    stop_in_order(instances).await;
+}
+
 async fn wait_until(is_done: impl Fn() -> bool) {
     let deadline = Instant::now() + CLUSTER_TIME;
     loop {

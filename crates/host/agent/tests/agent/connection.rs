@@ -21,7 +21,7 @@ async fn the_agent_fails_over_from_an_unresponsive_control_node() {
 #[tokio::test]
 async fn a_goodbye_is_followed_by_another_session() {
     let host = Host::connected().await;
-    host.plane.push(Message::Goodbye(Goodbye { reason: "no leader".into(), fatal: false, is_copy: false }));
+    host.plane.push(Message::Goodbye(Goodbye { reason: "no leader".into(), fatal: false, ..Goodbye::default() }));
     host.plane.wait("another session", |state| state.sessions >= 2).await;
     let instance = host.plane.assign(1);
     host.plane.reaches(instance, InstanceState::Running).await;
@@ -32,7 +32,7 @@ async fn the_agent_of_a_removed_node_exits_with_the_reason() {
     let mut host = Host::connected().await;
     let instance = host.plane.assign(1);
     host.plane.reaches(instance, InstanceState::Running).await;
-    host.plane.push(Message::Goodbye(Goodbye { reason: "the node was removed".into(), fatal: true, is_copy: false }));
+    host.plane.push(Message::Goodbye(Goodbye { reason: "the node was removed".into(), fatal: true, ..Goodbye::default() }));
     let error = host.ends().await;
     assert!(matches!(&error, AgentError::NodeRemoved(why) if why == "the node was removed"), "{error}");
     assert_eq!(host.runtime.starts(instance), 1);

@@ -100,6 +100,6 @@ async fn the_agent_answers_with_the_status_of_its_ingress() {
 #[tokio::test]
 async fn a_removed_node_switches_its_ingress_off() {
     let (host, mut updates) = connected().await;
-    host.plane.push(Message::Goodbye(Goodbye { reason: "removed".into(), fatal: true, is_copy: false }));
+    host.plane.push(Message::Goodbye(Goodbye { reason: "removed".into(), fatal: true, ..Goodbye::default() }));
     assert_eq!(next(&mut updates).await, IngressUpdate { complete: true, ..IngressUpdate::default() });
 }
