@@ -145,6 +145,7 @@ impl ApiError {
             | RefusalReason::ConfigInUse { .. }
             | RefusalReason::VolumeInUse { .. }
             | RefusalReason::VolumeInUseUntilStopped { .. } => self.hint("to delete it anyway, add --force to this command"),
+            RefusalReason::ClusterHalted { .. } => self.hint("nothing was changed; `ring status` shows the details"),
             RefusalReason::RouteTaken { .. } => {
                 self.hint("to move the route, change both workers in one manifest; to rename a worker of a release, add --prune")
             }

@@ -90,6 +90,11 @@ impl Leader {
             // The state is read afterwards, so it has the last entry of each ended task.
             self.running.retain(|_, task| !task.is_finished());
             let (state, now) = (self.cluster.store.local_state(), self.cluster.store.now());
+            // The retention of an old state could delete newer backups. The recovery starts this loop again.
+            if state.halt().is_some() {
+                self.tasks.abort_all();
+                return std::future::pending().await;
+            }
             self.start_marks(&state);
             let mut result = self.continue_transfers(&state, now).await;
             let checks_schedules = next_schedule <= Instant::now();

@@ -13,7 +13,7 @@ pub(super) fn halt(state: &State) -> Option<Symptom> {
     );
     let next = "run `ring cluster recover` on a control node";
     let plain = Symptom::new(ProblemKind::ClusterBehind, Subject::CLUSTER, "runs from an old copy of its data", cause, next);
-    Some(Symptom { part: "halt".to_owned(), ..plain })
+    Some(Symptom { part: format!("halt {}", state.incarnation().0.max(halt.generation.0)), ..plain })
 }
 
 pub(super) fn differences(store: &Store, state: &State) -> Vec<Symptom> {

@@ -143,7 +143,8 @@ impl Leader {
             // Another ingress node can repair a failed name check, so waiting orders lose their delays.
             previous.retain(|_, host| host.running.is_some() || host.plan.step != Step::Order);
         }
-        if state.drill().is_some() || (self.ingress.is_empty() && state.certificates().next().is_none()) {
+        if state.drill().is_some() || state.halt().is_some() || (self.ingress.is_empty() && state.certificates().next().is_none())
+        {
             return;
         }
         let used: BTreeMap<String, Name> =
