@@ -80,7 +80,8 @@ async fn fetch_images(run: &Run) -> Result<()> {
             let request = fetch_request(&run.cluster, &state, deployment, transfer.node)?;
             Stream::open(&run.cluster, transfer.node, volume.clone(), request).await?.finish().await
         };
-        fetching.await.map_err(|error| format!("deployment '{name}' could not start after the move: {error}"))?;
+        let update = if deployment.is_rolling_out() { "the unfinished update of " } else { "" };
+        fetching.await.map_err(|error| format!("{update}deployment '{name}' could not start after the move: {error}"))?;
     }
     run.set_message(String::new());
     Ok(())

@@ -111,7 +111,8 @@ pub fn explain_missing_image(workload: &Workload, error: RuntimeError) -> Runtim
     // The address of a registry, a login or a digest shows that the user expects the image in a registry.
     let names_registry = image.split_once('/').is_some_and(|(first, _)| first.contains(['.', ':']));
     let expects_registry = names_registry || workload.registry.is_some() || config.use_host_auth || image.contains('@');
-    if !is_missing || (expects_registry && workload.pinned_id().is_none()) {
+    let has_failed_login = workload.registry.is_some() && error.kind == RuntimeErrorKind::Start(StartFailure::ImagePull);
+    if !is_missing || has_failed_login || (expects_registry && workload.pinned_id().is_none()) {
         return error;
     }
     let build = if workload.pinned_id().is_some() { " in the build that this version uses" } else { "" };

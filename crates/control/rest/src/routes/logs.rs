@@ -21,7 +21,7 @@ use ring_api::query::LogQuery;
 use ring_dispatcher::LogError;
 use ring_proto::agent::v1::LogLine;
 use ring_state::{AuditObject, Deployment, Instance, State};
-use ring_types::{DeploymentId, Goal, InstanceId, InstanceState, Timestamp};
+use ring_types::{DeploymentId, Goal, InstanceId, InstanceState, RuntimeKind, Timestamp};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -143,7 +143,10 @@ fn expects_output(state: &State, instance: InstanceId) -> bool {
 /// The gaps of those instances whose logs were written to a full disk.
 fn lost_output<'a>(state: &'a State, instances: impl Iterator<Item = &'a Instance>) -> impl Iterator<Item = model::LogGap> {
     instances.filter(|instance| instance.lost_output).map(|instance| {
-        let (node, reason) = (LogOrigin::new(state, instance).node, "its disk was full during a part of the run".to_owned());
+        let is_vm = state.deployment(instance.deployment).is_some_and(|one| one.spec.runtime == RuntimeKind::CloudHypervisor);
+        let overflow = if is_vm { ", or the buffer of the micro-VM" } else { "" };
+        let (node, reason) =
+            (LogOrigin::new(state, instance).node, format!("its disk was full during a part of the run{overflow}"));
         model::LogGap { instance: instance.id, node, reason, deleted: true }
     })
 }

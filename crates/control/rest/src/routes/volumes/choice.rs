@@ -109,7 +109,12 @@ impl<'a> Choice<'a> {
             let kind = if one.is_doubtful() { "dump" } else { "live copy" };
             format!("the newer {kind} of {time} is doubtful, so it was not taken; for that one, add --backup {id:.8}")
         });
-        own.into_iter().chain(newer).collect()
+        let is_verified = |one: &StoredBackup| !one.is_unverified() && !is_skipped(one);
+        let verified = self.all().into_iter().rfind(|(_, one)| selected.is_unverified() && is_verified(one));
+        let verified = verified.map(|(_, one)| {
+            format!("the newest verified backup is of {}; for that one, add --backup {:.8}", one.time.whole_seconds(), one.id)
+        });
+        own.into_iter().chain(verified).chain(newer).collect()
     }
 
     pub(super) fn view(&self, state: &State) -> Vec<Backup> {
