@@ -1,14 +1,13 @@
 //! Faults of an agent's host, mostly of the one with the databases. The host stays reachable, but its engine, its disk or its files are broken.
 
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use rand::RngExt;
-use ring_testkit::command::{command, run};
 use ring_testkit::lab::{Docker, IMAGE};
+use ring_testkit::old_copy::{OldCopy, copy_at_one_moment};
 use ring_testkit::work::{IN_TIME, Runtime, new_key, worker};
-use ring_testkit::{Cluster, RingNode, cleanup, wait};
+use ring_testkit::{Cluster, RingNode, wait};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
@@ -116,16 +115,13 @@ impl<'a> FaultInjector<'a> {
     /// Returns the files of the agent to a backup that knows only instances of the past. The identity stays in its file, as after
     /// the restore of a disk.
     pub(crate) fn restore_agent(&self) -> Result<bool> {
-        let (agent, backup) = (self.data_agent(), tempfile::tempdir()?);
-        copy_data_dir(agent, backup.path())?;
+        let agent = self.data_agent();
+        let backup = OldCopy::take(agent, "agent")?;
         let before = self.databases.containers();
         self.databases.replace_all()?;
         self.databases.check()?;
         let replaced = self.databases.containers().iter().all(|container| !before.contains(container));
-        agent.kill9()?;
-        let files = agent.data_dir().join("agent");
-        std::fs::remove_dir_all(&files)?;
-        copy(&backup.path().join("agent"), &files)?;
+        backup.restore()?;
         agent.start()?;
         Ok(replaced)
     }
@@ -135,24 +131,10 @@ impl<'a> FaultInjector<'a> {
         let original = self.cluster.agent(self.rng.random_range(0..JOB_HOSTS.len()));
         let copy = Cluster::spare_agent(self.lab, SPARE_HOST)?;
         clear_data_dir(&copy)?;
-        copy_data_dir(original, copy.data_dir())?;
+        copy_at_one_moment(original, original.data_dir(), copy.data_dir())?;
         copy.start()?;
         let ended = copy.wait_exit(IN_TIME)?;
         ensure!(original.exited()?.is_none(), "the original has ended: {}", original.tail());
         Ok(!ended.success() && copy.tail().contains("is a copy"))
     }
-}
-
-/// Copies the data directory of a running agent at one moment, like the snapshot of a disk.
-fn copy_data_dir(agent: &RingNode, to: &Path) -> Result<()> {
-    let pid = agent.pid().context("the agent is not running")?;
-    agent.pause()?;
-    let paused = wait::until(IN_TIME, "the agent to pause", || cleanup::state(pid) == Some('T'));
-    let copied = paused.and_then(|()| copy(agent.data_dir(), to));
-    agent.resume()?;
-    copied
-}
-
-fn copy(from: &Path, to: &Path) -> Result<()> {
-    run(command("cp", [Path::new("-aT"), from, to]))?.ok().map(drop)
 }

@@ -24,7 +24,7 @@ pub(crate) struct Databases<'a> {
 
 impl<'a> Databases<'a> {
     pub(crate) fn deploy(lab: &Lab, cluster: &'a Cluster) -> Result<Self> {
-        postgres::load_image(lab)?;
+        postgres::import_image([JOB_HOSTS[0], JOB_HOSTS[1], DATA_HOST].map(|host| lab.docker(host)))?;
         let folder = lab.host(DATA_HOST).dir().join("database");
         fs::create_dir(&folder)?;
         let mut in_folder = postgres::worker("folder");

@@ -73,11 +73,19 @@ pub(crate) enum FaultKind {
     RestoreAgent,
     /// Starts a copy of the data directory of an agent on another host.
     CloneAgent,
+    /// Returns the store of one control node to an earlier time.
+    RestoreControl,
+    /// Returns the stores of two or three control nodes to the time before an update of the databases.
+    RestoreMajority,
+    /// Fills the disk of an agent while processes and containers print.
+    FullOutputDisk,
+    /// Fills the disk of Docker while processes and containers print.
+    FullEngineDisk,
 }
 
 impl FaultKind {
     /// All kinds.
-    pub(crate) const ALL: [Self; 34] = [
+    pub(crate) const ALL: [Self; 38] = [
         Self::KillControl,
         Self::KillLeader,
         Self::KillAll,
@@ -112,6 +120,10 @@ impl FaultKind {
         Self::WipeAgent,
         Self::RestoreAgent,
         Self::CloneAgent,
+        Self::RestoreControl,
+        Self::RestoreMajority,
+        Self::FullOutputDisk,
+        Self::FullEngineDisk,
     ];
 
     /// Returns the kinds in `RING_FAULT_KINDS`, or all kinds if it is not set.

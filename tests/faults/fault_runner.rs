@@ -19,6 +19,7 @@ use crate::faults::fault_kinds::FaultKind;
 use crate::faults::inject::FaultInjector;
 use crate::faults::job_client::Jobs;
 use crate::faults::load::{EndOnDrop, RequestResult, Workload};
+use crate::faults::output_host::{OUTPUT_HOST, OutputHost};
 use crate::faults::register_clients::{self, FINAL_READER, Registers};
 
 /// The hosts of the control nodes. The disk of the second one fails on request, and the disk of the last one is small.
@@ -26,7 +27,7 @@ pub(crate) const CONTROLS: [&str; 3] = ["c1", "c2", "c3"];
 pub(crate) const JOB_HOSTS: [&str; 2] = ["a1", "a2"];
 /// The host of the databases. It gets no jobs, because some of its faults delete the records of their ends.
 pub(crate) const DATA_HOST: &str = "a3";
-const AGENTS: [&str; 3] = [JOB_HOSTS[0], JOB_HOSTS[1], DATA_HOST];
+const AGENTS: [&str; 4] = [JOB_HOSTS[0], JOB_HOSTS[1], DATA_HOST, OUTPUT_HOST];
 /// The host of a cloned agent.
 pub(crate) const SPARE_HOST: &str = "spare";
 const AGENT_DISK_SIZE: u64 = 32 << 20;
@@ -56,11 +57,13 @@ fn random_faults_lose_no_acknowledged_write_and_every_job_runs_once() {
         (lab.small_disk(CONTROLS[2], "small", SMALL_DISK_SIZE).unwrap(), lab.faulty_disk(CONTROLS[1], "ailing").unwrap());
     let options = Options::default().data_dir(CONTROLS[2], small.path()).data_dir(CONTROLS[1], ailing.path());
     let agent_disk = lab.small_disk(DATA_HOST, "small", AGENT_DISK_SIZE).unwrap();
-    let options = options.data_dir(DATA_HOST, agent_disk.path());
+    let output_host = OutputHost::mount_disks(&lab).unwrap();
+    let options = options.data_dir(DATA_HOST, agent_disk.path()).data_dir(OUTPUT_HOST, output_host.agent_disk.path());
     let clocks = clock::is_supported();
     let nodes = [&CONTROLS[..], &AGENTS[..]].concat();
     let options = if clocks { clock::with_own_clocks(&lab, options, &nodes).unwrap() } else { options };
     let cluster = Cluster::in_lab_with(&lab, &CONTROLS, &AGENTS, &options).unwrap();
+    OutputHost::prepare(&cluster).unwrap();
     let databases = Databases::deploy(&lab, &cluster).unwrap();
     let seed = seed_from_env();
     report::line(&format!("seed of the faults: {seed}; repeat them with RING_FAULT_SEED={seed}"));
@@ -75,6 +78,7 @@ fn random_faults_lose_no_acknowledged_write_and_every_job_runs_once() {
         faulty_disk: &ailing,
         agent_disk: &agent_disk,
         databases: &databases,
+        output_host: &output_host,
         rng,
         effects,
     };

@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use crate::faults::databases::Databases;
 use crate::faults::fault_kinds::FaultKind;
 use crate::faults::load::Workload;
+use crate::faults::output_host::OutputHost;
 
 /// Causes the faults of one run.
 pub(crate) struct FaultInjector<'a> {
@@ -29,6 +30,7 @@ pub(crate) struct FaultInjector<'a> {
     /// The disk of the agent with the databases.
     pub(crate) agent_disk: &'a SmallDisk,
     pub(crate) databases: &'a Databases<'a>,
+    pub(crate) output_host: &'a OutputHost,
     /// The kinds of faults in this run.
     pub(crate) kinds: Vec<FaultKind>,
     pub(crate) rng: StdRng,
@@ -65,12 +67,7 @@ impl FaultInjector<'_> {
                 self.cut(|lab| lab.isolate(leader))
             }
             FaultKind::CutOneWay => self.cut_one_way(),
-            FaultKind::CutLink => {
-                // Two followers exchange no traffic that a cut could drop. So one side is always the leader.
-                let one = self.cluster.leader()?;
-                let (one, other) = self.with_random_peer(one);
-                self.cut(|lab| lab.cut(one, other))
-            }
+            FaultKind::CutLink => self.cut_link(),
             FaultKind::CutOffAgent => {
                 let one = self.random_agent();
                 let name = self.cluster.agent(one).name();
@@ -98,13 +95,17 @@ impl FaultInjector<'_> {
             FaultKind::WipeAgent => self.wipe_agent(),
             FaultKind::RestoreAgent => self.restore_agent(),
             FaultKind::CloneAgent => self.clone_agent(),
+            FaultKind::RestoreControl => self.restore_control(),
+            FaultKind::RestoreMajority => self.restore_majority(load),
+            FaultKind::FullOutputDisk => self.fill_while_printing(&self.output_host.agent_disk),
+            FaultKind::FullEngineDisk => self.fill_while_printing(&self.output_host.engine_disk),
         };
         let felt = effective.with_context(|| format!("{kind:?}"))?;
         *self.effects.entry(kind).or_default() += usize::from(felt);
         Ok(())
     }
 
-    fn random_control(&mut self) -> usize {
+    pub(crate) fn random_control(&mut self) -> usize {
         self.rng.random_range(0..self.cluster.controls().len())
     }
 
@@ -160,6 +161,12 @@ impl FaultInjector<'_> {
         let dropped = self.lab.dropped();
         self.lab.heal()?;
         cut.and(dropped).map(|dropped| dropped > 0)
+    }
+
+    /// Two followers exchange little traffic that a cut could drop. So one side is always the leader.
+    fn cut_link(&mut self) -> Result<bool> {
+        let (one, other) = self.with_random_peer(self.cluster.leader()?);
+        self.cut(|lab| lab.cut(one, other))
     }
 
     fn cut_one_way(&mut self) -> Result<bool> {

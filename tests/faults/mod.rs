@@ -14,6 +14,8 @@ mod host_faults;
 mod inject;
 mod job_client;
 mod load;
+mod old_copies;
+mod output_host;
 mod overload;
 mod register_clients;
 mod soak;

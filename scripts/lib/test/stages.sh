@@ -83,7 +83,7 @@ small_lab_lines() { grep -vE '^(#|$)' scripts/lib/test/small-lab.txt; }
 
 run_small_lab() {
     local area program start filter='none()'
-    local faults=KillLeader,KillAll,KillAgent,CutOffLeader,CutOffAgent,PowerLoss,FailingSync,KillDocker,Prune,WipeAgent
+    local faults=KillLeader,KillAll,KillAgent,CutOffLeader,CutOffAgent,PowerLoss,FailingSync,KillDocker,Prune,WipeAgent,RestoreMajority
     while read -r area program start; do
         filter+=" | binary(=$program)${start:+ & test(/^$start/)}"
     done < <(small_lab_lines)

@@ -17,7 +17,7 @@ fn a_replacement_starts_from_the_copy_after_the_password_has_expired() {
     let mut web = worker("web", Runtime::Docker, "trap exit TERM; sleep 100000 & wait");
     (web["image"], web["config"]) = (PRIVATE_IMAGE.into(), json!({ "username": "ann", "password": PASSWORD }));
     ring.ok(["node", "cordon", "a2"]).unwrap();
-    let id = registry.cluster.apply_one(web).unwrap();
+    let id = registry.cluster.apply_one(web.clone()).unwrap();
     let digest = registry.cluster.wait_status(&id, "running").unwrap()["image_digest"].clone();
     let snapshot = registry.lab.dir().join("snapshot").display().to_string();
     let copies = || {
@@ -43,8 +43,9 @@ fn a_replacement_starts_from_the_copy_after_the_password_has_expired() {
     registry.cluster.agent(1).wait_log("using the copy of the control nodes", IN_TIME).unwrap();
 
     registry.servers.clear();
-    ring.ok(["scale", &id, "2"]).unwrap();
+    web["replicas"] = 2.into();
+    assert_eq!(registry.cluster.apply_one(web).unwrap(), id);
     registry.cluster.wait_deployment(&id, "a replica without the registry", |web| web["ready_replicas"] == 2).unwrap();
-    ring.ok(["rm", &id]).unwrap();
+    ring.ok(["rm", "test/web"]).unwrap();
     wait::until(IN_TIME, "the deletion of the copy", || copies() == 0).unwrap();
 }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -63,7 +63,11 @@ pub fn problem(cluster: &Cluster, kind: &str) -> Result<Option<Value>> {
 pub fn recover(cluster: &Cluster, control: usize) -> Result<()> {
     let before = wait::eventually(IN_TIME, "the control node", || cluster.status_of(control).map(Some))?;
     let id = before["id"].as_str().context("the cluster has no id")?;
-    cluster.control(control).cli().ok(["cluster", "recover", "--yes-i-know", id])?;
+    let run = || cluster.control(control).cli().run(["cluster", "recover", "--yes-i-know", id]);
+    run()?.ok()?;
+    // The control node has not opened its store again, and must not count as stopped.
+    let repeated = run()?;
+    ensure!(!repeated.success() && repeated.stderr.contains("has not halted"), "{repeated:?}");
     for control in 0..cluster.controls().len() {
         wait::eventually(IN_TIME, "the new generation", || {
             Ok((cluster.status_of(control)?["generation"] != before["generation"]).then_some(()))
