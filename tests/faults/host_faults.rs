@@ -8,6 +8,7 @@ use ring_testkit::wait;
 use ring_testkit::work::{IN_TIME, Runtime, job, new_key, on};
 
 use crate::faults::clock::{JUMP, parse_time, read_cluster_time, set_clock};
+use crate::faults::fault_runner::JOB_HOSTS;
 use crate::faults::inject::FaultInjector;
 use crate::faults::load::Workload;
 
@@ -36,7 +37,7 @@ impl<'a> FaultInjector<'a> {
     /// Runs a job while the clock of an agent is wrong. The log of the agent must have times of this clock.
     pub(crate) fn agent_clock(&mut self) -> Result<bool> {
         let by = if self.rng.random_range(0..2) == 0 { JUMP } else { -JUMP };
-        let agent = self.random_agent();
+        let agent = self.rng.random_range(0..JOB_HOSTS.len());
         let node = self.cluster.agent(agent).name();
         set_clock(self.lab, node, by)?;
         let one = on(job(&format!("clock-{}", &new_key()[..13]), Runtime::Process, "exit 5"), node);

@@ -105,7 +105,12 @@ struct InitialState {
 
 impl InitialState {
     fn new(mut state: State, last: LogId, commands: Vec<Command>, at: Timestamp) -> Result<Self, StoreError> {
-        let mut index = last.index.max(state.revision().0) + INDEX_GAP;
+        // A copy that is restored a second time has to pass the indexes of its first restore too.
+        let skipped = commands.iter().find_map(|command| match command.without_audit() {
+            Command::BeginGeneration(new) => new.generation.number().checked_sub(state.incarnation().number()),
+            _ => None,
+        });
+        let mut index = last.index.max(state.revision().0) + INDEX_GAP * skipped.unwrap_or(1);
         for command in commands {
             index += 1;
             let entry = Entry { at, request: RequestId::NONE, command };

@@ -10,7 +10,7 @@ use crate::{
     ClusterMeta, Deployment, Drill, EventKind, EventLevel, Halt, Instance, Member, MemberState, NewIncarnation, Node, Reply, Row,
 };
 
-/// Added to epochs and generations, so that they exceed all values of the previous incarnation. No instance changes that often,
+/// Added to epochs and generations for each incarnation, so that they exceed all values of the previous incarnation. No instance changes that often,
 /// and no node registers that often.
 const INCARNATION_GAP: u64 = 1_000_000;
 
@@ -38,7 +38,8 @@ impl Tx<'_> {
         if !request.keeps_members {
             self.reset_members(request);
         }
-        self.supersede_assignments();
+        // A copy that is restored a second time skips the incarnation of its first restore, which agents have seen.
+        self.supersede_assignments(INCARNATION_GAP * (request.generation.number() - meta.generation.number()));
         self.skip_restored_times();
         self.abandon_transfers();
         if request.hosts_lost || request.drill {
@@ -108,17 +109,17 @@ impl Tx<'_> {
 
     /// Raises epochs and generations, so that agents accept the new assignments. Jobs that may already have started are not
     /// started again.
-    fn supersede_assignments(&mut self) {
+    fn supersede_assignments(&mut self, gap: u64) {
         let nodes: Vec<_> = self.state.nodes().cloned().collect();
         for node in nodes {
-            let epoch = Epoch(node.epoch.0 + INCARNATION_GAP);
+            let epoch = Epoch(node.epoch.0 + gap);
             self.put(Row::Node(Arc::new(Node { epoch, version: self.revision, ..Node::clone(&node) })));
         }
         let live: Vec<_> = self.state.instances().filter(|i| i.state.is_live()).cloned().collect();
         for instance in live {
             let job = self.state.deployment(instance.deployment).is_some_and(|d| d.spec.kind == Kind::Job);
             let mut after = Instance::clone(&instance);
-            after.generation = Generation(after.generation.0 + INCARNATION_GAP);
+            after.generation = Generation(after.generation.0 + gap);
             if instance.state == InstanceState::Assigned {
                 // The node may have claimed the instance after the snapshot. Then its report counts.
                 after.claim = self.state.node(after.node).map(|node| node.epoch);
