@@ -17,15 +17,19 @@ impl Replica {
     /// `entries` are in the log of the leader with this `vote`.
     pub(crate) fn check_leader_log(&self, vote: &Vote, mut entries: impl Iterator<Item = LogId>) -> Result<(), Status> {
         let Some(applied) = self.view.position() else { return Ok(()) };
-        if !entries.any(|entry| contradicts(entry, applied)) {
+        let own = self.raft.server_metrics().borrow_watched().vote;
+        // A former leader can have entries that contradict, and openraft rejects its requests.
+        if vote.leader_id.term < own.leader_id.term.max(applied.leader_id.term) {
             return Ok(());
         }
-        // A former leader can have such entries, and openraft rejects its requests.
-        let term = self.raft.server_metrics().borrow_watched().vote.leader_id.term;
-        if vote.leader_id.term < term.max(applied.leader_id.term) {
+        let cause = if own.committed && vote.leader_id.term == own.leader_id.term && vote.leader_id != own.leader_id {
+            format!("it has followed another leader in term {}", own.leader_id.term)
+        } else if entries.any(|entry| contradicts(entry, applied)) {
+            format!("the leader lacks entry {}, which it has applied", applied.index)
+        } else {
             return Ok(());
-        }
-        let error = StoreError::Diverged { cause: format!("the leader lacks entry {}, which it has applied", applied.index) };
+        };
+        let error = StoreError::Diverged { cause };
         self.failure.report(error.clone());
         Err(Status::unavailable(error.to_string()))
     }

@@ -74,6 +74,14 @@ impl LogStore {
         Ok(Self { reader: LogReader { disk, summary: Arc::new(Mutex::new(known)) }, flusher })
     }
 
+    /// Keeps the vote, but not the knowledge that its candidate has won. A restored majority can elect another leader in the same
+    /// term, and openraft could never follow that one. ring reads without leases, so it needs none from before its start.
+    pub(crate) fn forget_leader(&self) {
+        if let Some(vote) = &mut self.summary().vote {
+            vote.committed = false;
+        }
+    }
+
     pub(crate) fn reader(&self) -> LogReader {
         self.reader.clone()
     }

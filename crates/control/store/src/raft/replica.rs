@@ -155,6 +155,7 @@ impl Replica {
         let peers = Peers::new(config.member, (config.cluster, generation), connector, Arc::clone(&opened.view));
         let me = node_id(config.member);
         let network = Network { me, peers: Arc::clone(&peers), reply_timeout: config.timing.election_max };
+        opened.log.forget_leader();
         let log = opened.log.reader();
         let raft = Raft::new(me, raft_config, network, opened.log, opened.machine).await;
         let raft = match raft {
