@@ -81,6 +81,31 @@ fn restored_control_nodes_change_nothing_until_one_command() {
 }
 
 #[test]
+fn a_copy_can_be_recovered_twice_and_learns_the_exits_that_it_has_missed() {
+    let (cluster, dir) = (Cluster::loopback(1, 1).unwrap(), tempfile::tempdir().unwrap());
+    let (file, gate) = (dir.path().join("data"), Gate::new(&dir.path().join("gate")).unwrap());
+    deploy(&cluster, &file, "v1");
+    let running = cluster.apply_one(gate.job("running", Runtime::Process, 7)).unwrap();
+    cluster.wait_status(&running, "running").unwrap();
+    let copy = OldCopy::take(cluster.control(0), "store").unwrap();
+    gate.open().unwrap();
+    for version in ["v2", "v3"] {
+        assert_eq!(cluster.wait_final(&running).unwrap()["exit_status"]["code"], 7);
+        deploy(&cluster, &file, version);
+        copy.restore().and_then(|()| cluster.control(0).start()).unwrap();
+        wait::eventually(IN_TIME, "the halt", || problem(&cluster, "cluster_behind")).unwrap();
+        let snapshot = dir.path().join("snapshot").display().to_string();
+        for line in ["deployment inspect test/db --reveal".to_owned(), format!("cluster snapshot save {snapshot}")] {
+            assert_eq!(cluster.cli().line(&line).unwrap().code, Some(5), "{line}");
+        }
+        recover(&cluster, 0).unwrap();
+        wait::until(IN_TIME, "the version of the copy", || writers(&file).last().is_some_and(|last| last == "v1")).unwrap();
+    }
+    assert_eq!(writers(&file), ["v1", "v2", "v1", "v3", "v1"]);
+    assert!(cluster.wait_final(&running).unwrap()["exit_status"]["code"] == 7 && gate.starts("running") == 1);
+}
+
+#[test]
 fn a_leader_that_has_overtaken_its_agent_halts_too() {
     let (cluster, dir) = (Cluster::loopback(1, 1).unwrap(), tempfile::tempdir().unwrap());
     let (file, control) = (dir.path().join("data"), cluster.control(0));

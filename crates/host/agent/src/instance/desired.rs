@@ -135,10 +135,11 @@ impl Desired {
         if offered.generation == current.generation && !is_equivalent(current, &offered) {
             return Err(AssignmentRejected::Contradictory(offered.generation));
         }
-        // A generation does not fix the state and the digest, but both only move forward.
+        // Within a generation, the state and the digest only move forward. A restored cluster begins a new one with its old state.
+        let state = if offered.generation == current.generation { current.state.max(offered.state) } else { offered.state };
         let (known, now) = (current.image_digest.clone(), offered.image_digest);
         let image_digest = if offered.generation == current.generation { known.or(now) } else { now.or(known) };
-        Ok(Self::Assigned(Assignment { state: current.state.max(offered.state), image_digest, ..offered }))
+        Ok(Self::Assigned(Assignment { state, image_digest, ..offered }))
     }
 }
 

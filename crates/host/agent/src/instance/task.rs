@@ -218,6 +218,9 @@ impl InstanceTask {
             self.run_state.client = Client::Lost;
         }
         self.run_state.committed_state = self.run_state.committed_state.max(update.acknowledged);
+        if update.epoch_changed == Some(true) {
+            self.run_state.forget_reports();
+        }
         self.run_state.health = update.health.or(self.run_state.health.take());
         self.run_state.process_ended |= update.process_ended;
         self.run_state.is_unused |= update.is_unused;
