@@ -158,9 +158,15 @@ impl App {
 
     /// Commits an audit record before an action that is no command. So an action that cannot be recorded does not happen.
     pub(super) async fn record_audit(&self, line: AuditRecord) -> Result<()> {
+        check_not_halted(&self.store.local_state())?;
         self.store.propose(RequestId::NONE, Command::RecordAudit { records: vec![line] }).await?;
         Ok(())
     }
+}
+
+/// An old copy still has the tokens and users that were revoked since, so it hands out no keys, data or private values.
+pub(super) fn check_not_halted(state: &State) -> Result<()> {
+    state.halt().map_or(Ok(()), |halt| Err(RefusalReason::ClusterHalted { node: halt.node.clone() }.into()))
 }
 
 /// Parses a name in a request body.

@@ -233,9 +233,7 @@ fn recover_cluster(settings: &NodeSettings, args: &ClusterRecover) -> Result<(),
     if plan.halt.is_some() {
         let start = if plan.is_running { "" } else { "start ring on this host, and " };
         print_note(&format!("The cluster continues with generation {generation}. Next step: {start}apply your current files."));
-        print_note(
-            "Backups are suspended until `ring backup target resume NAME`. Revoked tokens and old passwords can be valid again.",
-        );
+        print_note("Backups are suspended until `ring backup target resume NAME`.");
         return Ok(());
     }
     print_note(&format!(
@@ -257,6 +255,9 @@ fn plan_lines(plan: &RecoveryPlan) -> Vec<String> {
         lines.push("Newer instances stop, and the versions that `ring ps` shows start on the present data.".to_owned());
         lines.push("Nodes that have joined since stop their instances, and have to join again.".to_owned());
         lines.push("Jobs that were waiting at the time of the copy run, even if they have run since.".to_owned());
+        lines.push("The next apply repeats each job that is newer than the copy, such as a migration.".to_owned());
+        lines.push(format!("These have access with their old passwords, even if removed since: {}.", plan.admitted.join(", ")));
+        lines.push("Revoke such tokens and delete such users before you continue, and remove such nodes afterwards.".to_owned());
     } else {
         lines.push(format!("Control node {id} ({name}) becomes its only control node."));
         lines.push(format!("Its last log entry: index {}, term {}, {}. Later changes are lost.", plan.index, plan.term, plan.at));

@@ -51,6 +51,7 @@ impl Served for model::Config {
             return Ok(Self::view(state, config));
         }
         caller.require(Verb::Write, Resource::Configs)?;
+        crate::commit::check_not_halted(state)?;
         Ok(Self { data: config.data.clone(), binary: view::base64(&config.binary), ..Self::view(state, config) })
     }
 

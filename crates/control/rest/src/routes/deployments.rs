@@ -127,6 +127,7 @@ async fn get_deployment(
             return Ok(view::deployment_with_manifest(state, &found, view::Private::Hidden));
         }
         caller.require(Verb::Write, Resource::Deployments)?;
+        crate::commit::check_not_halted(state)?;
         check_security_levels(&app, caller, [(found.spec.name.as_str(), &*found.spec)].into_iter(), state)?;
         Ok(view::deployment_with_manifest(state, &found, view::Private::Revealed))
     };

@@ -45,6 +45,8 @@ pub struct RecoveryPlan {
     pub at: Timestamp,
     /// Why the cluster has halted.
     pub halt: Option<Halt>,
+    /// The users, API tokens and nodes that the state admits, each as its kind and its name.
+    pub admitted: Vec<String>,
     /// The control node runs, and continues by itself.
     pub is_running: bool,
     /// The control nodes that the cluster loses: id, name and cluster address.
@@ -102,7 +104,12 @@ impl Recovery {
     pub fn plan(&self) -> RecoveryPlan {
         let (term, index) = self.store.last();
         let lost = self.others().filter(|_| self.store.state.halt().is_none());
+        let state = &self.store.state;
+        let users = state.users().map(|user| format!("user {}", user.username));
+        let tokens = state.tokens().filter(|token| !token.name.is_empty()).map(|token| format!("token {}", token.name));
+        let nodes = state.nodes().map(|node| format!("node {}", node.name));
         RecoveryPlan {
+            admitted: users.chain(tokens).chain(nodes).collect(),
             cluster: self.record.cluster,
             generation: self.store.state.incarnation(),
             member: (self.member.id, self.member.name.clone()),

@@ -86,6 +86,7 @@ impl State {
                     | Command::RevokeTokens { .. }
                     | Command::NoteTokenUse { .. }
                     | Command::UpdateUser(_)
+                    | Command::DeleteUser { .. }
                     | Command::RecordAudit { .. }
                     | Command::Problems(_)
                     | Command::Hook(_)
