@@ -26,8 +26,8 @@ pub struct LogWriter {
     number: u64,
     written: u64,
     limit: u64,
-    /// Number of bytes that were lost since the last successful write.
-    lost: u64,
+    /// Output was lost since the last successful write.
+    is_losing: bool,
 }
 
 impl LogWriter {
@@ -47,7 +47,7 @@ impl LogWriter {
         if !has_lost_output(dir) {
             File::create(dir.join(WHOLE))?;
         }
-        Ok(Self { dir: dir.to_owned(), file, number, written, limit, lost: 0 })
+        Ok(Self { dir: dir.to_owned(), file, number, written, limit, is_losing: false })
     }
 
     /// Writes complete lines. When the disk is full, the output is dropped and the log notes the loss later. A log never stops or
@@ -63,9 +63,9 @@ impl LogWriter {
         }
         let text = [&self.loss_note(at), lines, mark].concat();
         if self.append(&text).is_ok() {
-            self.lost = 0;
+            self.is_losing = false;
         } else {
-            self.lost += lines.len() as u64;
+            self.is_losing = true;
             self.record_loss();
         }
     }
@@ -78,15 +78,10 @@ impl LogWriter {
 
     fn loss_note(&self, at: Timestamp) -> Vec<u8> {
         let mut note = Vec::new();
-        if self.lost > 0 {
+        if self.is_losing {
             // The failed write may have left an incomplete line.
             note.push(b'\n');
-            write_line(
-                &mut note,
-                at,
-                (LogSource::Stderr, false),
-                format!("[ring: {} bytes of output were lost]", self.lost).as_bytes(),
-            );
+            write_line(&mut note, at, (LogSource::Stderr, false), b"[ring: some output was lost here]");
         }
         note
     }
