@@ -7,6 +7,7 @@ mod history;
 mod leader;
 mod measure;
 mod nodes;
+mod stranded;
 mod unprotected;
 
 use ring_planner::problems::{self, Pace};
@@ -21,7 +22,7 @@ fn of_state(state: &State, now: Timestamp, pace: Pace) -> Vec<Symptom> {
         return vec![halt];
     }
     let mut found = problems::of_workloads(state, now, pace);
-    found.extend(nodes::symptoms(state));
+    found.extend(nodes::symptoms(state, now, pace));
     found.extend(data::symptoms(state, now, pace));
     found.extend(unprotected::symptoms(state, now));
     found

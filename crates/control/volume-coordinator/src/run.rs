@@ -45,10 +45,8 @@ impl Run {
             let state = self.cluster.store.local_state();
             let Some(stored) = state.transfer(self.transfer.id).filter(|stored| stored.phase.is_open()) else { return Ok(()) };
             if let Some(node) = stored.source().into_iter().chain([stored.node]).find(|node| state.is_lost_or_removed(*node)) {
-                return Err(format!(
-                    "node '{}' is lost; bring it back, or run `ring volume restore --lost`",
-                    self.cluster.node_name(node)
-                ));
+                // This text outlives the loss. The volume has its own problem with the remedy, as long as that applies.
+                return Err(format!("node '{}' was lost meanwhile", self.cluster.node_name(node)));
             }
             if stored.progress != *self.progress.borrow() {
                 self.report().await;

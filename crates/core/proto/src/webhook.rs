@@ -43,7 +43,7 @@ oneof! {
 enumeration! {
     HookKind => HookKind {
         StatusChanged, HealthCheckFailed, RollingUpdate, Scaled, Error, NodeStatusChanged, LeaderChanged, Test,
-        ReleaseStatusChanged, BackupSucceeded, BackupProblem, ProblemOpened, ProblemResolved,
+        ReleaseStatusChanged, BackupSucceeded, BackupProblem, ProblemOpened, ProblemResolved, IngressChanged,
     }
     WebhookFormat => WebhookFormat { Json, Slack, Discord, Ntfy, Heartbeat }
 }

@@ -1,7 +1,7 @@
 //! The texts of alerts.
 
 use ring_state::{Deployment, MemberState, Phase, Problem, State, Subject, Symptom, rounded};
-use ring_types::{Kind, Name, ProblemKind, ReleaseStatus, SubjectKind, Timestamp};
+use ring_types::{Kind, Name, NodeStatus, ProblemKind, ReleaseStatus, SubjectKind, Timestamp};
 
 use super::{FAILURE_AGE, release_before};
 
@@ -10,14 +10,28 @@ pub(super) fn opened(state: &State, symptom: &Symptom, since: Timestamp) -> Stri
     let label = if kind.is_critical() { "DOWN" } else { "WARN" };
     let head = format!("{label} {subject} {summary}, since {}", since.whole_seconds());
     // A line break in a cause could imitate a second alert.
-    let cause =
-        if symptom.quotes_output && !cause.is_empty() { "see ring status, because it can quote a program" } else { cause };
-    let cause = (!cause.is_empty()).then(|| cause.split_whitespace().collect::<Vec<_>>().join(" "));
-    let release = release_before(state, subject, since).map(|release| {
+    let cause = match cause.split_whitespace().collect::<Vec<_>>().join(" ") {
+        cause if cause.is_empty() => None,
+        _ if symptom.quotes_output => Some(format!("{}; `ring status` has the details", cause_without_output(*kind))),
+        cause => Some(cause),
+    };
+    // A host that is down is a more likely cause than the last release.
+    let has_lost_host = state.nodes().any(|node| matches!(node.status, NodeStatus::Unreachable | NodeStatus::Lost));
+    let release = release_before(state, subject, since).filter(|_| !has_lost_host).map(|release| {
         format!("release {} of '{}' started {} earlier", release.number, release.name, rounded(since.since(release.created_at)))
     });
     let lines = [Some(head), cause.map(|cause| format!("cause: {cause}")), release, Some(format!("next: {next_step}"))];
     lines.into_iter().flatten().collect::<Vec<_>>().join("\n")
+}
+
+/// The output of a program can contain a secret, so a chat gets only the kind of the cause.
+const fn cause_without_output(kind: ProblemKind) -> &'static str {
+    match kind {
+        ProblemKind::WorkerDown | ProblemKind::WorkerDegraded | ProblemKind::RouteErrors => "a health check does not pass",
+        ProblemKind::BackupFailed => "the dump or its upload has failed",
+        ProblemKind::ReleaseFailed | ProblemKind::UpdateFailed => "a job has failed, or a new version has not become ready",
+        _ => "the program has reported an error",
+    }
 }
 
 /// Says OK only if the subject works. Empty for a failure that has only become old.

@@ -72,7 +72,7 @@ impl Tracker {
     }
 
     fn needs_alert(&self, state: &State, stored: &Problem, symptom: &Symptom, now: Timestamp) -> bool {
-        let has_lasted = symptom.kind.alert_after().is_some_and(|minutes| stored.present_for(now) >= self.pace.minutes(minutes));
+        let has_lasted = symptom.kind.alert_after().is_some_and(|seconds| stored.present_for(now) >= self.pace.seconds(seconds));
         let is_news = stored.announced_at.is_none_or(|at| {
             symptom.kind.is_critical() && (!stored.announced_critical || at + self.pace.minutes(24 * 60) <= now)
         });
@@ -80,11 +80,11 @@ impl Tracker {
         is_stored && has_lasted && is_news && !symptom.is_covered && state.silenced_until(&symptom.subject, now).is_none()
     }
 
-    /// Messages within half a minute go out together. A new leader first lets agents and measurements return.
+    /// Messages within ten seconds go out together. A new leader first lets agents and measurements return.
     fn release(&mut self, messages: Vec<ProblemChange>, now: Timestamp) -> Vec<ProblemChange> {
         self.gathering = (!messages.is_empty()).then(|| self.gathering.unwrap_or(now));
         let is_due =
-            |since: &mut Timestamp| *since + self.pace.seconds(30) <= now && self.leading_since + self.pace.minutes(1) <= now;
+            |since: &mut Timestamp| *since + self.pace.seconds(10) <= now && self.leading_since + self.pace.seconds(30) <= now;
         if self.gathering.as_mut().is_some_and(is_due) {
             self.gathering = None;
             return messages;

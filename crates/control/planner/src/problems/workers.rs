@@ -109,7 +109,9 @@ impl Facts<'_> {
         let Self { state, worker, update, .. } = *self;
         let desired = update.map_or(u32::MAX, Deployment::desired_replicas).min(worker.desired_replicas());
         let ready = stable_count(state, worker) + update.map_or(0, |child| stable_count(state, child));
-        let loops = self.open == Some(ProblemKind::WorkerDown) && desired == 1 && self.count() > 2 && self.has_just_crashed();
+        // Crashes with good times between them, as from a leak, are no loop.
+        let is_repeated = self.count() > 2 && worker.restart_count > 1;
+        let loops = self.open == Some(ProblemKind::WorkerDown) && desired == 1 && is_repeated && self.has_just_crashed();
         let faulty = update.filter(|_| ready == 0).into_iter().chain([worker]).find(|one| has_fault(state, one));
         let version = faulty.or(update).unwrap_or(worker);
         let failing = failing_check(state, version).filter(|_| faulty.is_some());

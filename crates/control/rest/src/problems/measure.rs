@@ -7,7 +7,7 @@ use futures::future::join_all;
 use futures::{StreamExt as _, stream};
 use ring_api::model::{Certificate, CertificateStatus};
 use ring_proto::agent::v1::{HostUsage, question};
-use ring_state::{Deployment, MemberState, Problem, State, Subject, Symptom};
+use ring_state::{Deployment, Member, MemberState, Node, Problem, State, Subject, Symptom};
 use ring_types::{DataFormat, InstanceState, Name, NodeId, NodeStatus, ProblemKind, SubjectKind, WebhookFormat};
 use ring_webhooks::HttpDeliverer;
 
@@ -31,7 +31,14 @@ pub(super) async fn control_nodes(app: &App, state: &State) -> Vec<Symptom> {
     // A control node with another format accepts no entries, but it still reports its format.
     let answers = app.store.member_versions().await;
     let format_of = |id| answers.iter().find(|answer| answer.id == id).and_then(|answer| answer.supported);
-    silent.into_iter().map(|member| silent_control_node(&member.name, format_of(member.id))).collect()
+    // The problem of the node on the same host names the control node too.
+    let is_down = |node: &Node| matches!(node.status, NodeStatus::Unreachable | NodeStatus::Lost);
+    let is_covered = |id| state.nodes().any(|node| node.member == Some(id) && is_down(node));
+    let symptom = |member: &Member| Symptom {
+        is_covered: is_covered(member.id),
+        ..silent_control_node(&member.name, format_of(member.id))
+    };
+    silent.into_iter().map(symptom).collect()
 }
 
 /// `format` is the data format that the control node reports.
@@ -47,7 +54,7 @@ fn silent_control_node(name: &Name, format: Option<DataFormat>) -> Symptom {
             "ring host upgrade",
         );
     }
-    let cause = "the cluster rejects all changes when half of its control nodes are down";
+    let cause = "the others still accept changes, but only while more than half of the control nodes work";
     Symptom::new(ProblemKind::ControlNodeDown, subject, "does not answer the leader", cause, "ring cluster members")
 }
 

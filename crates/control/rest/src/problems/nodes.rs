@@ -3,20 +3,22 @@
 use std::collections::BTreeSet;
 
 use ring_api::model::NodeProblem;
+use ring_planner::problems::Pace;
 use ring_state::{Node, State, Subject, Symptom};
-use ring_types::{Kind, NodeStatus, ProblemKind, SubjectKind};
+use ring_types::{Kind, NodeStatus, ProblemKind, SubjectKind, Timestamp};
 
+use super::stranded::Stranded;
 use crate::view;
 
 /// The number of workers that the problem of a node names.
 const MAX_NAMED: usize = 10;
 
-pub(super) fn symptoms(state: &State) -> Vec<Symptom> {
+pub(super) fn symptoms(state: &State, now: Timestamp, pace: Pace) -> Vec<Symptom> {
     let mut found = Vec::new();
     for node in state.nodes() {
         let is_down = matches!(node.status, NodeStatus::Unreachable | NodeStatus::Lost);
         // A drill has none of the real hosts.
-        found.extend((is_down && state.drill().is_none()).then(|| down(state, node)));
+        found.extend((is_down && state.drill().is_none()).then(|| down(state, node, now, pace)));
         found.extend(view::node_problems(state, node, true).into_iter().map(|problem| fault(state, node, problem)));
         let unusable =
             node.info.runtimes.iter().filter(|one| node.status == NodeStatus::Ready && node.outage(one.kind).is_none());
@@ -48,12 +50,23 @@ fn affected_workers(state: &State, node: &Node, runtime: Option<&str>) -> Option
     }
 }
 
-fn down(state: &State, node: &Node) -> Symptom {
+/// The only alert for a host, so it begins with what the users of the site notice.
+fn down(state: &State, node: &Node, now: Timestamp, pace: Pace) -> Symptom {
     let workers = affected_workers(state, node, None).map_or_default(|named| format!("; {named}"));
-    let cause = format!("its agent sends no heartbeats{workers}");
-    let (summary, next) = (format!("is {}", node.status), format!("ring node inspect {}", node.name));
-    let since = Some(node.unreachable_since().unwrap_or(node.status_since));
-    Symptom { since, ..Symptom::new(ProblemKind::NodeDown, subject(node), summary, cause, next) }
+    let control = if node.member.is_some() { "; the host is also a control node" } else { "" };
+    let cause = format!("its agent sends no heartbeats{workers}{control}");
+    let (summary, cause, next) = match Stranded::on(state, node) {
+        Some(stranded) => (
+            format!("is {}, so {}", node.status, stranded.summary()),
+            format!("{}; {cause}", stranded.backups()),
+            stranded.next_step(),
+        ),
+        None => (format!("is {}", node.status), cause, format!("start the host; for details: ring node inspect {}", node.name)),
+    };
+    let since = node.unreachable_since().unwrap_or(node.status_since);
+    let is_rebooting = node.drain.is_some_and(|drain| drain.shutdown) && now < since + pace.minutes(2);
+    let plain = Symptom::new(ProblemKind::NodeDown, subject(node), summary, cause, next);
+    Symptom { since: Some(since), is_covered: is_rebooting, ..plain }
 }
 
 fn fault(state: &State, node: &Node, problem: NodeProblem) -> Symptom {

@@ -5,9 +5,9 @@ use std::str::FromStr;
 
 use crate::outcome::status::words;
 
-/// Declares [`ProblemKind`]. A row is `Variant = "code", is critical, minutes until the alert, source;`.
+/// Declares [`ProblemKind`]. A row is `Variant = "code", is critical, seconds until the alert, source;`.
 macro_rules! problems {
-    ($($(#[$doc:meta])* $kind:ident = $code:literal, $critical:literal, $minutes:expr, $source:ident;)*) => {
+    ($($(#[$doc:meta])* $kind:ident = $code:literal, $critical:literal, $seconds:expr, $source:ident;)*) => {
         /// What is wrong.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum ProblemKind {
@@ -22,9 +22,9 @@ macro_rules! problems {
                 [$($critical),*][self as usize]
             }
 
-            /// The minutes for which the problem has to last until its alert. None if it is only listed.
+            /// The seconds for which the problem has to last until its alert. None if it is only listed.
             pub const fn alert_after(self) -> Option<u64> {
-                [$($minutes),*][self as usize]
+                [$($seconds),*][self as usize]
             }
 
             /// The data that shows the problem.
@@ -37,11 +37,11 @@ macro_rules! problems {
 
 problems! {
     /// A worker has no ready instance.
-    WorkerDown = "worker_down", true, Some(1), State;
+    WorkerDown = "worker_down", true, Some(30), State;
     /// A worker lacks instances, or some fail a check.
-    WorkerDegraded = "worker_degraded", false, Some(15), State;
+    WorkerDegraded = "worker_degraded", false, Some(900), State;
     /// A worker was killed for memory, or has crashed several times.
-    WorkerCrashes = "worker_crashes", false, Some(1), State;
+    WorkerCrashes = "worker_crashes", false, Some(30), State;
     /// An update outside a release has failed.
     UpdateFailed = "update_failed", false, Some(0), State;
     /// The newest release of a user has failed.
@@ -53,37 +53,37 @@ problems! {
     /// A canary waits for its promotion.
     CanaryWaits = "canary_waits", false, None, State;
     /// Many requests of a route fail.
-    RouteErrors = "route_errors", true, Some(2), Traffic;
+    RouteErrors = "route_errors", true, Some(35), Traffic;
     /// Some requests of a route take seconds, which can be intended.
     RouteSlow = "route_slow", false, None, Traffic;
     /// A route has a conflict, or lacks a secret.
-    RouteBroken = "route_broken", false, Some(15), Survey;
+    RouteBroken = "route_broken", false, Some(900), Survey;
     /// A host has no valid certificate.
-    CertificateInvalid = "certificate_invalid", true, Some(2), Survey;
+    CertificateInvalid = "certificate_invalid", true, Some(120), Survey;
     /// A certificate needs a replacement, or its renewal has failed.
     CertificateExpiring = "certificate_expiring", false, Some(0), Survey;
     /// A node is unreachable or lost.
-    NodeDown = "node_down", true, Some(2), State;
+    NodeDown = "node_down", true, Some(40), State;
     /// A runtime of a node has stopped to answer.
-    RuntimeDown = "runtime_down", true, Some(2), State;
+    RuntimeDown = "runtime_down", true, Some(120), State;
     /// A runtime has never worked on a node.
     RuntimeUnusable = "runtime_unusable", false, None, State;
     /// A tunnel or a path of instances carries no packets.
-    NetworkBlocked = "network_blocked", true, Some(2), State;
+    NetworkBlocked = "network_blocked", true, Some(120), State;
     /// A disk of a node is nearly full.
     DiskPressure = "disk_pressure", false, Some(0), State;
     /// A node fails to start instances, or has a clone.
-    NodeFault = "node_fault", false, Some(15), State;
+    NodeFault = "node_fault", false, Some(900), State;
     /// A host uses nearly all its processors or memory.
-    NodeOverloaded = "node_overloaded", false, Some(10), Load;
+    NodeOverloaded = "node_overloaded", false, Some(600), Load;
     /// A control node does not answer the leader.
-    ControlNodeDown = "control_node_down", true, Some(2), Raft;
+    ControlNodeDown = "control_node_down", true, Some(40), Raft;
     /// An ingress node serves no requests, or a route has no ingress node.
-    IngressDown = "ingress_down", true, Some(2), Survey;
+    IngressDown = "ingress_down", true, Some(120), Survey;
     /// An ingress node reports a fault, such as an occupied port.
-    IngressFault = "ingress_fault", false, Some(15), Survey;
+    IngressFault = "ingress_fault", false, Some(900), Survey;
     /// The data of a volume is lost or outdated.
-    DataMissing = "data_missing", true, Some(2), State;
+    DataMissing = "data_missing", true, Some(120), State;
     /// A backup or a snapshot has failed, is late, or cannot run.
     BackupFailed = "backup_failed", false, Some(0), State;
     /// A backup makes no progress.
@@ -91,27 +91,31 @@ problems! {
     /// A shorter retention will delete backups.
     RetentionShortens = "retention_shortens", false, Some(0), State;
     /// No reachable control node has a stored image, or a private image has no copy.
-    ImageMissing = "image_missing", false, Some(15), Survey;
+    ImageMissing = "image_missing", false, Some(900), Survey;
     /// A webhook accepts no deliveries.
     WebhookFailing = "webhook_failing", false, Some(0), State;
     /// The outside monitor accepts no heartbeats.
-    HeartbeatFailing = "heartbeat_failing", false, Some(10), Heartbeat;
+    HeartbeatFailing = "heartbeat_failing", false, Some(600), Heartbeat;
     /// The cluster is a drill.
     Drill = "drill", false, None, State;
     /// Counts the problems above the limit.
-    TooMany = "too_many", false, Some(2), State;
+    TooMany = "too_many", false, Some(120), State;
     /// A running update has a fault, while the previous version serves.
     UpdateStuck = "update_stuck", false, None, State;
     /// Nothing shows that the last dump is complete.
     BackupUnverified = "backup_unverified", false, Some(0), State;
     /// The program of a node has another format than the cluster, so ring can neither see nor restart its instances.
-    NodeFormat = "node_format", true, Some(2), State;
+    NodeFormat = "node_format", true, Some(120), State;
     /// Data has no backup, and none is scheduled.
     NoBackup = "no_backup", false, None, State;
     /// The control nodes have an older state than an agent has seen, so the cluster waits for a recovery.
     ClusterBehind = "cluster_behind", true, Some(0), State;
     /// A control node has another state than the leader, or has given one up.
     StatesDiffer = "states_differ", true, Some(0), Raft;
+    /// No reachable instance passes the check `primary`. The delay covers a failover.
+    NoPrimary = "no_primary", true, Some(40), State;
+    /// Several reachable instances pass it.
+    TwoPrimaries = "two_primaries", true, Some(0), State;
 }
 
 /// The data that shows a problem. Each control node has the state, and only the leader measures the others.

@@ -28,6 +28,8 @@ pub enum HookKind {
     NodeStatusChanged,
     /// Another control node became the leader.
     LeaderChanged,
+    /// An ingress node has begun or ceased to work.
+    IngressChanged,
     /// A user requested a test delivery.
     Test,
     /// A problem has lasted until its alert.
@@ -47,6 +49,7 @@ words!(HookKind {
     BackupProblem = "backup.problem",
     NodeStatusChanged = "node.status_changed",
     LeaderChanged = "cluster.leader_changed",
+    IngressChanged = "cluster.ingress_changed",
     Test = "webhook.test",
     ProblemOpened = "problem.opened",
     ProblemResolved = "problem.resolved",
