@@ -171,9 +171,10 @@ fn problem_step(problem: &Problem) -> String {
             "check the result with: ring ps -a, or for data: ring volume transfers; then run the command again if necessary"
                 .to_owned()
         }
+        // The values of a query come from the options of the user.
+        ErrorCode::RequestQuery => "correct the option that the message names, then run the command again".to_owned(),
         ErrorCode::RequestBody
         | ErrorCode::RequestPath
-        | ErrorCode::RequestQuery
         | ErrorCode::RouteClosed
         | ErrorCode::RouteNotFound => "use the release of ring that the control nodes have: ring --version".to_owned(),
         code => match list_command(&code.subject()).filter(|_| code.as_str().ends_with(".not_found")) {

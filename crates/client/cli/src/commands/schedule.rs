@@ -67,6 +67,7 @@ pub(crate) struct Change {
 }
 
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("waiting").multiple(true).args(["wait", "logs"]))]
 pub(crate) struct Run {
     #[command(flatten)]
     schedule: ScheduleArg,
@@ -80,7 +81,7 @@ pub(crate) struct Run {
     #[arg(long, conflicts_with = "format")]
     logs: bool,
     /// Maximum waiting time, such as 10m; the run continues (exit code 124) [default: 10m without progress]
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "wait")]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "waiting")]
     timeout: Option<Span>,
     #[command(flatten)]
     output: OutputArgs,

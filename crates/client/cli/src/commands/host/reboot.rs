@@ -10,7 +10,7 @@ use ring_config::PLANNED_REBOOT_FILE;
 use ring_types::{DataFormat, Kind, Span, SubjectKind, counted};
 use tokio::time::{Instant, sleep};
 
-use super::downtime::{Interrupted, interrupted, running_jobs};
+use super::downtime::{Interrupted, Reason, interrupted, nodes_with_primaries, running_jobs};
 use super::facts::{Facts, Flag};
 use super::fleet::{Connected, Fleet, Roles};
 use super::health::{Baseline, deployments, ready_counts, sound_fleet};
@@ -18,6 +18,7 @@ use super::plan::{Plan, PlanArgs};
 use super::records::Records;
 use super::remote::{Host, Run, UNCHANGED, all_or_none, for_each};
 use super::ssh::{Access, Ssh, SshArgs};
+use crate::commands::drain_volumes::move_all;
 use crate::commands::poll::poll;
 use crate::completion::{NamesOf, names};
 use crate::context::Context;
@@ -53,6 +54,9 @@ pub(crate) struct Reboot {
     /// Also interrupt workers that cannot move, such as databases, and the quorum of two control nodes
     #[arg(long)]
     allow_downtime: bool,
+    /// First move the named volumes of each host to another node, which stops their workers only for the last changes
+    #[arg(long)]
+    move_volumes: bool,
     /// Do not wait for the end of running jobs; they fail if they outlast --timeout
     #[arg(long)]
     interrupt_jobs: bool,
@@ -69,7 +73,8 @@ pub(super) async fn run(context: &Context, args: &Reboot) -> Result<Reply, CliEr
     let (client, records) = (context.client()?, Records::of(context, &context.target()?.context));
     let (run, fleet) = (Run::new(Access::new(&args.ssh)?, "reboot"), sound_fleet(&client).await?);
     fleet.check_formats()?;
-    let selected = fleet.select(&records, &args.hosts)?;
+    let (mut selected, primaries) = (fleet.select(&records, &args.hosts)?, nodes_with_primaries(&client).await?);
+    selected.sort_by_key(|roles| roles.node.as_ref().is_some_and(|node| primaries.contains(&node.id)));
     let mut connected = fleet.open(&run, &records, &selected).await?;
     let mut plan = Plan::default();
     let continues = args.all && connected.0.values().any(|host| host.facts.has(Flag::RebootPending));
@@ -121,7 +126,12 @@ async fn make_plan<'a>(
     for (roles, stopped) in due.iter().zip(for_each(&due, async |roles| check_downtime(client, roles, args).await).await) {
         let names: Vec<_> = stopped.iter().flatten().map(|(name, reason)| format!("{name} ({reason})")).collect();
         let stops = if names.is_empty() { String::new() } else { format!("; this interrupts {}", names.join(", ")) };
-        plan.change(&roles.name, format!("{}reboot{stops}", if roles.node.is_some() { "move its workers, and " } else { "" }));
+        let moves = match roles.node {
+            Some(_) if args.move_volumes => "move its volumes and workers, and ",
+            Some(_) => "move its workers, and ",
+            None => "",
+        };
+        plan.change(&roles.name, format!("{moves}reboot{stops}"));
         checks.push(stopped.map(drop));
     }
     all_or_none(checks, UNCHANGED)?;
@@ -175,14 +185,20 @@ fn check_program(roles: &Roles, host: &Host) -> Result<(), CliError> {
 
 async fn check_downtime(client: &Client, roles: &Roles, args: &Reboot) -> Result<Interrupted, CliError> {
     let Some(node) = &roles.node else { return Ok(Interrupted::new()) };
-    let stopped = interrupted(client, node).await?;
+    let mut stopped = interrupted(client, node).await?;
+    stopped.retain(|_, reason| !(args.move_volumes && *reason == Reason::Volumes));
     if stopped.is_empty() || args.allow_downtime {
         return Ok(stopped);
     }
+    let hint = if stopped.values().any(|reason| *reason == Reason::Volumes) {
+        "take named volumes to another node first with --move-volumes, or accept this with --allow-downtime"
+    } else {
+        "accept this with --allow-downtime"
+    };
     Err(CliError::Failed {
         message: format!("{}: the reboot would interrupt {}", roles.name, counted(stopped.len(), "worker")),
         details: stopped.iter().map(|(name, reason)| format!("{name}: {reason}")).collect(),
-        hint: Some("accept this with --allow-downtime".to_owned()),
+        hint: Some(hint.to_owned()),
     })
 }
 
@@ -200,6 +216,11 @@ impl Step<'_> {
         let Self { client, roles, args, .. } = *self;
         self.wait_for_jobs().await?;
         sound_fleet(client).await?;
+        if let Some(node) = roles.node.as_ref().filter(|_| args.move_volumes && !roles.is_down()) {
+            let before = Baseline::take(client, roles).await?;
+            move_all(client, node.id, None, None).await?;
+            before.wait(client, roles, args.timeout).await?;
+        }
         let (stopped, baseline) =
             (check_downtime(client, roles, args).await?, Baseline::take(client, roles).await?.after_reboot());
         connected.check_locks()?;

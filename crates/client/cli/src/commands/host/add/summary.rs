@@ -127,11 +127,12 @@ fn next_steps(setup: &Setup<'_>, fleet: &Fleet, own: &[Node]) -> Vec<String> {
                 node.name
             )
         }));
-        lines.extend(
-            own.iter()
-                .filter(|node| node.ingress)
-                .map(|node| crate::commands::ingress::dns_step(node.name.as_str(), &node.address)),
-        );
+    }
+    if args.restore.is_some() || args.replace.is_some() {
+        let ingress = own.iter().filter(|node| node.ingress);
+        lines.extend(ingress.map(|node| crate::commands::ingress::dns_step(node.name.as_str(), &node.address)));
+    }
+    if args.restore.is_some() {
         lines.push("workers with volumes wait for their data; next: ring volume restore --lost".to_owned());
     }
     lines
