@@ -8,6 +8,7 @@ mod hosts;
 mod isolation;
 mod names;
 mod overlap;
+mod primary;
 mod programs;
 
 use ring_testkit::network::NetworkLab;

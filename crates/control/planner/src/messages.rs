@@ -3,6 +3,7 @@
 //! A message depends only on the state, never on the time. So the same situation has the same message and is recorded once.
 
 pub(crate) mod canary;
+pub(crate) mod members;
 
 use ring_state::{Deployment, PlacementFailure, RejectedNodes, RejectionReason, State};
 use ring_types::{
@@ -358,7 +359,11 @@ pub(crate) fn not_placed(state: &State, failure: &PlacementFailure, deployment: 
     let restore = if has_backups { "to use its backups, run `ring volume restore --lost`; " } else { "" };
     let wait =
         if node.is_some() { "it waits for that node" } else { "`ring cluster token create --replace NODE` lets its host return" };
-    format!("{text}; {wait}; {restore}to start without the data, run `ring start {namespace}/{name} --empty{slot}`")
+    // The image of a cache often declares a volume, which its user has never asked for.
+    let is_cache =
+        volumes.is_empty() && !deployment.anonymous_volumes.is_empty() && deployment.spec.data_folders().next().is_none();
+    let for_good = if is_cache { "; for a cache, `on_node_loss: reschedule` does that at each loss" } else { "" };
+    format!("{text}; {wait}; {restore}to start without the data, run `ring start {namespace}/{name} --empty{slot}`{for_good}")
 }
 
 pub(crate) fn held_for_drill(spec: &ring_types::Specification) -> String {

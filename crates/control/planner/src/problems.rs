@@ -2,6 +2,7 @@
 
 mod alert;
 mod jobs;
+mod members;
 mod routes;
 mod tracker;
 mod workers;
@@ -46,6 +47,7 @@ pub fn of_workloads(state: &State, now: Timestamp, pace: Pace) -> Vec<Symptom> {
             Kind::Worker => workers::symptom(state, deployment, &crashes, now, pace),
             Kind::Job => jobs::symptom(state, deployment, now),
         });
+        found.extend(members::symptoms(state, deployment, now));
     }
     found
 }

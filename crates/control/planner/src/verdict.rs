@@ -56,7 +56,8 @@ impl DeploymentPlanner<'_, '_> {
     fn of_worker(&self, derived: &DerivedStatus, proven: u32) -> Option<Finding> {
         let has = |condition| derived.conditions.contains(&condition);
         let desired = self.deployment.desired_replicas();
-        let is_complete = !has(Condition::RollingOut) && proven >= desired;
+        let stopped = self.state.stopped_slots(self.deployment).count() as u32;
+        let is_complete = !has(Condition::RollingOut) && proven + stopped >= desired;
         Some(match (derived.status, derived.finding) {
             (_, Some(finding)) if finding.phase == Phase::Failed => finding,
             (DeploymentStatus::Failed, _) => Finding::failed(Cause::Exited),

@@ -359,6 +359,11 @@ pub fn flag(query: &str, name: &str) -> Result<bool, QueryError> {
     }
 }
 
+/// The slot that a request selects.
+pub fn slot(query: &str) -> Result<Option<u32>, QueryError> {
+    value(query, "slot").map(|text| parse_value("slot", &text)).transpose()
+}
+
 /// The last value of a key.
 pub fn value(query: &str, name: &str) -> Option<String> {
     form_urlencoded::parse(query.as_bytes()).filter(|(k, _)| k == name).last().map(|(_, v)| v.into_owned())

@@ -358,6 +358,7 @@ fn with_stray(section: &Section, field: &str) -> String {
         "Resources" => format!("resources: {{{field}: 1}}"),
         "Amounts" => format!("resources: {{limits: {{{field}: 1}}}}"),
         "Health check" => format!("health_checks: [{{type: tcp, port: 1, {field}: 1}}]"),
+        "Primary" => format!("primary: {{type: tcp, port: 1, {field}: 1}}"),
         "Image and user" => format!("config: {{{field}: 1}}"),
         "User" => format!("config: {{user: {{{field}: 1}}}}"),
         "Network" => format!("network: {{{field}: 1}}"),

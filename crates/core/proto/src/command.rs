@@ -54,6 +54,8 @@ oneof! {
             ScaleDeployment { id, replicas },
             PromoteDeployment { id },
             StopDeployment { id },
+            StopSlot { id, slot },
+            RestartSlot { id, slot },
             StartDeployment { id, empty, slot, missing, intact },
             SuspendSchedule { id, suspended },
             ConfigureNetwork { enabled, plan },

@@ -41,7 +41,7 @@ message! {
     AllowList => AllowList { networks }
     Logins => Logins { namespace, secret, salt, digests }
     ServedCanary => ServedCanary { deployment, weight, backends }
-    Backend => Backend { instance, address, protocol, proxy_protocol, tls }
+    Backend => Backend { instance, address, protocol, proxy_protocol, tls, is_primary }
     ServedCertificate => ServedCertificate { host, pem }
     IngressStatus => IngressStatus { listening, problems, connections, routes, log_dropped_at }
     RouteMetrics => RouteMetrics { route, requests, responses, errors, active, latency, latency_micros, abandoned, local }

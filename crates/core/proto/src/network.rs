@@ -16,7 +16,9 @@ message! {
     LocalNetwork => LocalNetwork { plan, block }
     Peer => NetworkPeer { node, name, block, tunnel, ingress }
     Subnet => NetworkSubnet { prefix, namespace, runtime ; networks }
-    Service => NetworkService { namespace, name, virtual_ip, allow_from, aliases, stable, round_robin ; networks }
+    Service => NetworkService {
+        namespace, name, virtual_ip, allow_from, aliases, stable, round_robin, follows_primary, primary ; networks
+    }
     Endpoint => NetworkEndpoint { address, namespace, service, instance, slot, ready, wanted, member, routed_ports, host_suffix }
     TunnelStatus => TunnelStatus { device, port, problem, peers }
     PeerStatus => PeerStatus {

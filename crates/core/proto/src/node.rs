@@ -17,7 +17,7 @@ message! {
         pull, interruption, memory_kills, local_image, data_paths, lost_files, listener, lost_output,
     }
     PullProgress => PullProgress { bytes, total }
-    Health => Health { ready, failing, unproven }
+    Health => Health { ready, failing, unproven, is_primary }
     FailingCheck => FailingCheck { check, message }
     ExitStatus => ExitStatus { outcome, started_at, finished_at, node }
 }

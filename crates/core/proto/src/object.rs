@@ -20,7 +20,8 @@ message! {
         id, spec, created_at, updated_at, status, reason, message, conditions, restart_count, start_failures, parent, replaces,
         deleting, exit, image_digest, placement_failure, rollout, previous, released, scale, registry_password, version,
         schedule, run, order, completed_before, virtual_ip, routed_since, stopped, failed_starts, anonymous_volumes,
-        volume_origin, restarted_digest, exact_image, untested, skipped, host_suffixes, data_paths, files_origin; membership; verdict
+        volume_origin, restarted_digest, exact_image, untested, skipped, host_suffixes, data_paths, files_origin, stopped_slots
+        ; membership; verdict
     }
     Verdict => Verdict { phase, cause, proven, deadline, round }
     SkippedVersion => SkippedVersion { spec, volume_origin }
@@ -42,7 +43,7 @@ message! {
         id, deployment, slot, attempt, node, claim, generation, goal, state, address, image_digest, created_at, started_at, exit,
         stop_cause, health, ready_at, running_since, moving, restarts, start_failures, hold, prepared, gpus, version,
         network_address, volumes, process_ended, stop_requested_at, obstacle, pull, interruption, host_suffix, memory_kills,
-        local_image, listener, lost_output,
+        local_image, listener, lost_output, primary_since,
     }
     Migration => Move { to, order, until, begun }
     Node => Node {

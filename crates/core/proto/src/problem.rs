@@ -33,7 +33,7 @@ enumeration! {
         RouteErrors, RouteSlow, RouteBroken, CertificateInvalid, CertificateExpiring, NodeDown, RuntimeDown, RuntimeUnusable,
         NetworkBlocked, DiskPressure, NodeFault, NodeOverloaded, ControlNodeDown, IngressDown, IngressFault, DataMissing,
         BackupFailed, BackupHung, RetentionShortens, ImageMissing, WebhookFailing, HeartbeatFailing, Drill, TooMany,
-        UpdateStuck, BackupUnverified, NodeFormat, NoBackup, ClusterBehind, StatesDiffer,
+        UpdateStuck, BackupUnverified, NodeFormat, NoBackup, ClusterBehind, StatesDiffer, NoPrimary, TwoPrimaries,
     }
     SubjectKind => SubjectKind {
         Deployment, Release, Route, Certificate, Volume, Image, Secret, Config, Node, ControlNode, BackupTarget, Webhook,

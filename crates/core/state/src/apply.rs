@@ -20,6 +20,7 @@ mod hosts;
 mod images;
 mod incarnation;
 mod ingress;
+mod ingress_events;
 mod instances;
 mod job_images;
 mod keys;
@@ -40,6 +41,7 @@ mod rerun;
 mod retention;
 mod schedules;
 mod secret_values;
+mod single_slots;
 mod slot_homes;
 mod stop;
 mod timeline;
@@ -83,6 +85,7 @@ impl State {
         // While this copy exists, each change copies the parts that it touches. So frequent commands do without it.
         let accepted = if let Command::Audited(audited) = &entry.command { audited.accepted.as_ref() } else { None };
         let before = (properties.rejection == Rejection::Anytime || accepted.is_some()).then(|| self.clone());
+        let working_ingress = self.watched_ingress();
         let mut tx = Tx::begin(self, index, entry.at);
         let mut result = match tx.state.halt_for(command) {
             Some(halt) => Err(reason!(ClusterHalted, node = halt.node)),
@@ -100,6 +103,7 @@ impl State {
                 tx.assign_node_slots();
                 tx.pin_stored_images();
                 tx.trim_events();
+                tx.emit_ingress_change(working_ingress);
                 reply
             }
             Err(reason) => {
@@ -155,6 +159,8 @@ impl<'a> Tx<'a> {
             Command::ScaleDeployment { id, replicas } => self.scale_deployment(*id, *replicas),
             Command::PromoteDeployment { id } => self.promote_deployment(*id),
             Command::StopDeployment { id } => self.stop_deployment(*id),
+            Command::StopSlot { id, slot } => self.stop_slot(*id, *slot),
+            Command::RestartSlot { id, slot } => self.restart_slot(*id, *slot),
             Command::StartDeployment { id, empty, slot, missing, intact } => self.start(*id, *empty, (*slot, missing, intact)),
             Command::RerunFailed(replacement) => self.restart_member(replacement, Self::rerun_failed),
             Command::RunSchedule(request) => self.run_schedule(request),

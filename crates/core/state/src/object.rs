@@ -134,6 +134,8 @@ pub struct Deployment {
     pub routed_since: BTreeMap<String, Timestamp>,
     /// A user has stopped the worker, or cancelled the job.
     pub stopped: bool,
+    /// The sorted slots that a user has stopped. Read them with [`crate::State::stopped_slots`].
+    pub stopped_slots: Vec<u32>,
     /// The nodes on which starts have failed recently, the latest last.
     pub failed_starts: Vec<FailedStart>,
     /// The destinations of the anonymous volumes that instances have reported.
@@ -234,6 +236,8 @@ pub struct Instance {
     pub listener: Option<ring_types::Listener>,
     /// See [`crate::InstanceReport::lost_output`].
     pub lost_output: bool,
+    /// The time since which the instance passes the check `primary`, by the clock of the leader.
+    pub primary_since: Option<Timestamp>,
     /// The instance has the host name of its slot.
     pub host_suffix: Option<HostSuffix>,
     /// Index of the log entry that last changed the object.

@@ -10,6 +10,7 @@ pub(crate) mod job_data;
 pub(crate) mod job_images;
 pub(crate) mod listeners;
 pub(crate) mod parallel;
+mod primary;
 pub(crate) mod retention;
 pub(crate) mod scale;
 pub(crate) mod schedule;

@@ -120,7 +120,7 @@ fn scales_checks_nodes_and_leaders_emit_events() {
     world.report(node, 11, InstanceState::Running, None);
     let failing = vec![FailingCheck { check: 0, message: "HTTP 503".into() }];
     let report = ring_state::InstanceReport {
-        health: Some(Health { ready: false, failing, unproven: None }),
+        health: Some(Health { ready: false, failing, unproven: None, is_primary: false }),
         ..ring_state::InstanceReport::new(instance_id(11), InstanceState::Running)
     };
     world.run(Command::Report { node, epoch: None, reports: vec![report.clone()] });

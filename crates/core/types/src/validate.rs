@@ -174,8 +174,8 @@ fn resources(spec: &Specification, found: &mut Vec<Violation>) {
 }
 
 fn checks(spec: &Specification, found: &mut Vec<Violation>) {
-    for (i, check) in spec.health_checks.iter().enumerate() {
-        let path = |field: &str| format!("health_checks[{i}].{field}");
+    for (own, check) in spec.checks_with_paths() {
+        let path = |field: &str| format!("{own}.{field}");
         if check.readiness && spec.kind == Kind::Job {
             let message = "jobs have no readiness: remove readiness";
             found.push(Violation::new(path("readiness"), "deployment.health_checks.readiness", Rule::Job, message));

@@ -14,6 +14,7 @@ mod rules;
 mod table;
 #[cfg(test)]
 mod tests;
+mod tickle;
 
 use std::io;
 use std::path::Path;
@@ -29,8 +30,8 @@ pub(crate) use conntrack::has_connections;
 pub(crate) use counters::{CheckCounts, lost_checks};
 use host_state::HostState;
 pub(crate) use overlap::find_overlap;
-use rules::Backends;
 pub(crate) use rules::process_subnets;
+use rules::{Backends, Primaries};
 use table::Table;
 
 /// Further endpoints of a working virtual IP wait for this time after a change of the table, so that they share one run of `nft`.
@@ -54,6 +55,8 @@ pub(crate) struct Filter {
     host: Option<HostState>,
     /// All endpoints that tracked UDP flows can use. None if they are unknown.
     backends: Option<Backends>,
+    /// No tracked connection leads to an earlier primary than these.
+    primaries: Primaries,
     /// Whether the kernel accepts [`rules::HALF_CLOSED`]. None before the first table.
     has_timeouts: Option<bool>,
     changed_at: Instant,
@@ -71,6 +74,7 @@ impl Filter {
             table: None,
             host: None,
             backends: None,
+            primaries: Primaries::new(),
             has_timeouts: None,
             changed_at: Instant::now(),
             is_behind: false,
@@ -97,6 +101,7 @@ impl Filter {
         self.update_table(view, local, &backends).await?;
         let host = self.update_host(view, local).await;
         self.update_flows(local, backends).await;
+        self.leave_former_primaries(rules::primaries(view)).await;
         host
     }
 
@@ -186,5 +191,15 @@ impl Filter {
             return;
         }
         self.backends = Some(backends);
+    }
+
+    /// Connections stay while a worker has no primary, because the same one may pass its check again.
+    async fn leave_former_primaries(&mut self, primaries: Primaries) {
+        let has_new = primaries.iter().any(|(virtual_ip, primary)| self.primaries.get(virtual_ip) != Some(primary));
+        if has_new && let Err(error) = conntrack::end_connections(primaries.clone()).await {
+            tracing::warn!(%error, "cannot end the connections to a former primary");
+            return;
+        }
+        self.primaries = primaries;
     }
 }

@@ -132,6 +132,10 @@ impl Exchange {
 
     /// Enforces the deadlines.
     pub(crate) fn check(&self) {
+        if self.uses_former_primary() {
+            self.fail(Failure::Unreachable);
+            return self.task.get().map_or_else(|| self.client.abort(), AbortHandle::abort);
+        }
         let upload = self.stalled(&self.upload, Failure::SlowClient, Failure::Timeout);
         if self.waiter.borrow().is_some() {
             if let Some(failure) = upload.or_else(|| self.late()).or_else(|| self.unreachable()) {
@@ -152,6 +156,17 @@ impl Exchange {
             _ => return None,
         };
         self.client.worker.expired(since, self.shared().limits.body_timeout).then_some(failure)
+    }
+
+    /// Only a running transfer ends this way: a request that waits for its response gets the answer of the former primary.
+    fn uses_former_primary(&self) -> bool {
+        let lease = self.lease.borrow();
+        let is_former = |lease: &&Lease| lease.0.backend.is_primary && lease.0.is_removed() && self.waiter.borrow().is_none();
+        let Some(Lease(former)) = lease.as_ref().filter(is_former) else { return false };
+        let table = self.shared().table.load();
+        let current = self.target.get().and_then(|target| table.current(target));
+        current
+            .is_some_and(|now| now.allowed(self.choice.get()).iter().any(|one| one.backend.instance != former.backend.instance))
     }
 
     fn late(&self) -> Option<Failure> {

@@ -51,7 +51,10 @@ pub(crate) fn is_container_of(name: &str, spec: &Specification) -> bool {
     name.rsplit_once('_').is_some_and(|(deployment, _)| deployment == format!("{}_{}", spec.namespace, spec.name))
 }
 
-/// The names of a container in the network of its namespace.
+/// The names of a container in the network of its namespace. The engine would also answer with the standbys of a primary.
 pub(crate) fn aliases(spec: &Specification) -> Vec<String> {
+    if spec.primary.is_some() {
+        return Vec::new();
+    }
     std::iter::once(spec.name.to_string()).chain(spec.aliases.iter().map(ToString::to_string)).collect()
 }

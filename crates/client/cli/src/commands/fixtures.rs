@@ -29,6 +29,7 @@ pub(crate) fn job() -> Deployment {
     };
     let instance = Instance {
         id: InstanceId(Uuid::from_u128(0x11)),
+        role: None,
         node: Some("host-1".into()),
         node_id: None,
         status: InstanceState::Exited,
@@ -83,6 +84,7 @@ fn instance(n: u32) -> Instance {
         node_id: None,
         status: InstanceState::Running,
         slot: n,
+        role: None,
         attempt: 1,
         address: Some(format!("172.18.0.{n}")),
         created_at: Some(TIME),
@@ -149,6 +151,7 @@ pub(crate) fn worker() -> Deployment {
         verdict: Verdict::new(Phase::Progressing, Some(Cause::Unproven)),
         release: None,
         anonymous_volumes: Vec::new(),
+        stopped_slots: Vec::new(),
         manifest: None,
         previous: None,
         warnings: Warnings::default(),

@@ -22,6 +22,7 @@ impl Row for InstanceRow<'_> {
         ("Name", false),
         ("Status", false),
         ("Ready", false),
+        ("Role", false),
         ("Instance", false),
         ("Node", false),
         ("Started", false),
@@ -29,11 +30,12 @@ impl Row for InstanceRow<'_> {
         ("Kind", true),
         ("Runtime", true),
         ("Restarts", false),
+        ("Slot", true),
         ("Address", true),
         ("Message", false),
     ];
     const OPTIONAL: &'static [&'static str] = &["Image", "Started"];
-    const OMIT_EMPTY: &'static [&'static str] = &["Image", "Restarts", "Message"];
+    const OMIT_EMPTY: &'static [&'static str] = &["Role", "Image", "Restarts", "Message"];
 
     fn cells(&self) -> Vec<Cell> {
         let (deployment, instance) = (self.deployment, self.instance);
@@ -41,6 +43,7 @@ impl Row for InstanceRow<'_> {
             deployment.full_name().into(),
             instance.map_or_else(|| status(deployment), |instance| instance_status(deployment, instance)),
             ready(deployment, instance).into(),
+            instance.and_then(|instance| Some(format!("{}, slot {}", instance.role?, instance.slot))).unwrap_or_default().into(),
             instance.map_or_default(|instance| short_id(instance.id)).into(),
             instance.and_then(|instance| instance.node.as_deref()).unwrap_or_default().into(),
             Cell::time(instance.and_then(|instance| instance.started_at)),
@@ -48,6 +51,7 @@ impl Row for InstanceRow<'_> {
             deployment.kind.as_str().into(),
             deployment.runtime.as_str().into(),
             if deployment.restart_count > 0 { deployment.restart_count.to_string().into() } else { "".into() },
+            instance.map_or_default(|instance| instance.slot.to_string()).into(),
             instance.and_then(|instance| instance.address.as_deref()).unwrap_or_default().into(),
             Cell::keep_start(message(deployment, instance)),
         ]

@@ -196,6 +196,8 @@ fn is_met(state: &State, found: &Deployment, condition: Prerequisite) -> bool {
             completed || records.any(|d| stays(d) && state.instances_of(d.id).any(|i| has_started(i)))
         }
         Prerequisite::Running if is_interrupted(found) => false,
+        // The name leads nowhere without a primary, however many standbys are ready.
+        Prerequisite::Running if state.follows_primary(found) && state.primary_of(found).is_none() => false,
         // During other rollouts, a ready instance of either version is enough.
         Prerequisite::Running => {
             let stays = |d: &Deployment, i: &Instance| d.status == DeploymentStatus::Running || is_settled(i, state.clock());

@@ -72,6 +72,10 @@ impl<'a> InstanceView<'a> {
         self.state >= InstanceState::Exited
     }
 
+    pub(crate) fn claims_primary(&self) -> bool {
+        self.record.is_some_and(|record| record.primary_since.is_some())
+    }
+
     pub(crate) fn exit(&self) -> Option<&'a ExitStatus> {
         self.record.and_then(|record| record.exit.as_deref())
     }

@@ -9,11 +9,13 @@
 //! same way.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use ring_state::{Deployment, Instance, State, Strategy, may_start};
 use ring_types::{Goal, InstanceId, InstanceState, StopCause};
 
 use super::pairs::{OtherVersions, SlotUse};
+use super::ready_slots;
 use crate::deployment::{DeploymentPlanner, NewInstance, PlacementMode, view};
 
 /// Returns true if the new version has taken over a slot, or is about to.
@@ -44,6 +46,7 @@ impl DeploymentPlanner<'_, '_> {
             missing.clear();
         } else if worker.is_rolling_out() && worker.has_strategy(Strategy::BySlot) {
             // Slots that are down come first. If one cannot start, the update fails before it has stopped a healthy instance.
+            self.hold_back_primary(missing);
             missing.sort_by_cached_key(|one| state.is_served(worker, one.slot));
             let down = missing.partition_point(|one| !state.is_served(worker, one.slot));
             // Members without a quorum become ready only together. Later, a slot can be down because of this version.
@@ -61,6 +64,18 @@ impl DeploymentPlanner<'_, '_> {
             });
         } else if worker.spec.keep_anonymous {
             missing.retain(|one| !awaits_volumes(state, worker, one.slot));
+        }
+    }
+
+    /// The primary comes last, when the new version is ready in all other slots. So an update costs one handover, and a version
+    /// that does not work costs none.
+    fn hold_back_primary(&self, missing: &mut Vec<NewInstance>) {
+        let (state, worker) = (self.state, self.deployment);
+        let is_old = |primary: &&Arc<Instance>| primary.deployment != worker.id && primary.goal == Goal::Run;
+        let Some(primary) = state.primary_of(worker).filter(is_old) else { return };
+        let ready = ready_slots(state, worker, self.when());
+        if state.wanted_slots(worker).iter().any(|slot| *slot != primary.slot && !ready.contains(slot)) {
+            missing.retain(|one| one.slot != primary.slot);
         }
     }
 
@@ -105,6 +120,12 @@ impl DeploymentPlanner<'_, '_> {
         }
         let mut spare = state.spare_members(child);
         for old in self.views.iter_mut().filter(|view| prepared.contains(&view.slot) && view.is_live()) {
+            let is_down = |slot: &u32| *slot != old.slot && !state.is_served(child, *slot);
+            if state.primary_of(child).is_some_and(|primary| primary.id == old.id)
+                && state.wanted_slots(child).iter().any(is_down)
+            {
+                continue;
+            }
             if state.is_served(child, old.slot) {
                 let Some(left) = spare.checked_sub(1) else { continue };
                 spare = left;
@@ -142,7 +163,8 @@ impl DeploymentPlanner<'_, '_> {
             let may_be_down = if keeps_all { 0 } else { parent.update_parallelism() as usize };
             let stopping = (ready + may_be_down).saturating_sub(slots as usize);
             let others = OtherVersions::of(state, update);
-            retained.sort_by_key(|i| (!state.wants_slot(parent, i.slot) || others.usage(i.slot) == SlotUse::Served, i.slot));
+            let is_surplus = |i: &Instance| !state.wants_slot(parent, i.slot) || others.usage(i.slot) == SlotUse::Served;
+            retained.sort_by_key(|i| (is_surplus(i), i.primary_since.is_none(), i.slot));
             retained.truncate(retained.len().saturating_sub(stopping));
         }
         retained.into_iter().map(|record| record.id).collect()

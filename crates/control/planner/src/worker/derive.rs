@@ -202,6 +202,9 @@ fn progress_status(
         _ if planner.deployment.desired_replicas() == 0 => {
             DerivedStatus::with_reason(status, Reason::ScaledToZero, messages::scaled_to_zero())
         }
+        _ if let Some(message) = messages::members::stopped_slots(planner.state, planner.deployment) => {
+            DerivedStatus::with_reason(status, Reason::SlotStopped, message)
+        }
         _ => DerivedStatus::without_reason(status),
     }
 }

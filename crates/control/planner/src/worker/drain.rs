@@ -34,7 +34,8 @@ pub(super) fn evict_next(planner: &mut DeploymentPlanner<'_, '_>, role: RolloutR
         planner.desired = planner.desired.max(used);
         return true;
     }
-    if let Some(&next) = leaving.iter().min_by_key(|&&index| planner.views[index].state == InstanceState::Running) {
+    let rank = |view: &InstanceView<'_>| (view.state == InstanceState::Running, view.claims_primary());
+    if let Some(&next) = leaving.iter().min_by_key(|&&index| rank(&planner.views[index])) {
         view::set_goal(&mut planner.views[next], Goal::Remove, StopCause::Drained, planner.out);
     }
     true

@@ -118,6 +118,8 @@ fn reconcile(planner: &mut DeploymentPlanner<'_, '_>, role: RolloutRole<'_>) -> 
     let mut findings = Findings::default();
     planner.release_held();
     replace_lost(planner);
+    let worker = planner.deployment;
+    stopped::stop_slots(planner, |slot| worker.stopped_slots.contains(&slot));
     health::stop_unhealthy(planner);
     if planner.deployment.spec.every_node {
         every_node::leave_nodes(planner);
@@ -198,7 +200,7 @@ fn is_lost(view: &InstanceView<'_>) -> bool {
 fn keep_newest_ended(planner: &mut DeploymentPlanner<'_, '_>) {
     let retained: BTreeSet<_> = slots::slots(&planner.views).into_iter().filter_map(|slot| slot.kept()).collect();
     for (index, view) in planner.views.iter_mut().enumerate() {
-        if view.has_ended() && !retained.contains(&index) {
+        if view.has_ended() && !retained.contains(&index) && !planner.deployment.stopped_slots.contains(&view.slot) {
             view::set_goal(view, Goal::Remove, StopCause::Cleared, planner.out);
         }
     }

@@ -132,13 +132,13 @@ fn removal_rank(planner: &DeploymentPlanner<'_, '_>, slot: &Slot) -> u8 {
             let view = &planner.views[index];
             let runs = view.state == InstanceState::Running && view.is_reachable(planner.state);
             let ready = view.record.is_some_and(|record| record.is_ready(&planner.deployment.spec));
-            1 + u8::from(runs) + u8::from(runs && ready)
+            1 + u8::from(runs) + u8::from(runs && ready) + u8::from(runs && view.claims_primary())
         }
         // A drain can have started a replacement before the exit, and that one must not repeat the work.
         SlotState::Finished(index)
             if planner.views[index].record.is_some_and(|one| one.completes_slot(&planner.deployment.spec)) =>
         {
-            4
+            5
         }
         SlotState::Finished(_) | SlotState::Ended | SlotState::Stopped(_) | SlotState::Free => 0,
     }
@@ -151,7 +151,7 @@ pub(super) fn free_slots(planner: &DeploymentPlanner<'_, '_>) -> Vec<NewInstance
     let slots = slots(views);
     let (state, worker) = (planner.state, planner.deployment);
     let used = slots.iter().filter(|slot| slot.in_use() && state.is_replica(worker, slot.number)).count() as u32;
-    let short = planner.desired.saturating_sub(used) as usize;
+    let short = planner.desired.saturating_sub(used + state.stopped_slots(worker).count() as u32) as usize;
     if short == 0 {
         return Vec::new();
     }
@@ -159,7 +159,7 @@ pub(super) fn free_slots(planner: &DeploymentPlanner<'_, '_>) -> Vec<NewInstance
     let stopping: BTreeSet<u32> = slots.iter().filter(|slot| slot.stopping).map(|slot| slot.number).collect();
     let others = OtherVersions::of(planner.state, planner.deployment);
     let mut free = if worker.spec.every_node { state.wanted_slots(worker) } else { (0..slot_limit(planner)).collect() };
-    free.retain(|number| !occupied.contains(number));
+    free.retain(|number| !occupied.contains(number) && !worker.stopped_slots.contains(number));
     free.sort_by_key(|number| others.usage(*number));
     let free = free.into_iter().take(short).filter(|number| !stopping.contains(number));
     free.map(|slot| NewInstance { slot, attempt: next_attempt(views, slot), restart: false }).collect()

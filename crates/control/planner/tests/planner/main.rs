@@ -43,6 +43,7 @@ mod paused_nodes;
 mod placement;
 mod plans;
 mod previews;
+mod primary;
 mod problems;
 mod properties;
 mod rebalances;

@@ -38,7 +38,12 @@ fn wait(world: &mut World, seconds: u64) {
 }
 
 fn report_unproven(world: &mut World, id: InstanceId, ready: bool) {
-    let health = Some(Health { ready, failing: Vec::new(), unproven: Some("health check 1 has not passed: refused".to_owned()) });
+    let health = Some(Health {
+        ready,
+        failing: Vec::new(),
+        unproven: Some("health check 1 has not passed: refused".to_owned()),
+        is_primary: false,
+    });
     world.send_report(InstanceReport { health, ..InstanceReport::new(id, InstanceState::Running) });
 }
 

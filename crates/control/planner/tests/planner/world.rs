@@ -348,7 +348,8 @@ impl World {
     /// Reports the results of health checks.
     pub(crate) fn health(&mut self, id: InstanceId, ready: bool, failing: &[u32]) {
         let failing = failing.iter().map(|check| FailingCheck { check: *check, message: "refused".to_owned() }).collect();
-        let health = Some(Health { ready, failing, unproven: None });
+        let is_primary = self.state.instance(id).is_some_and(|instance| instance.primary_since.is_some());
+        let health = Some(Health { ready, failing, unproven: None, is_primary });
         self.send_report(InstanceReport { health, ..InstanceReport::new(id, InstanceState::Running) });
     }
 

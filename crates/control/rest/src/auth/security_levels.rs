@@ -85,7 +85,7 @@ fn started(before: &State, command: &Command, reply: &Reply) -> Vec<DeploymentId
         outcomes.iter().filter(is_started).map(|one| one.id).collect()
     };
     match (command, reply) {
-        (Command::Apply { .. } | Command::StopDeployment { .. }, _) => Vec::new(),
+        (Command::Apply { .. } | Command::StopDeployment { .. } | Command::StopSlot { .. }, _) => Vec::new(),
         (Command::ScaleDeployment { id, replicas }, _) => {
             before.deployment(*id).filter(|old| old.spec.replicas < *replicas).map(|old| old.id).into_iter().collect()
         }

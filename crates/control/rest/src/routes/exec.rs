@@ -66,8 +66,12 @@ async fn exec_in_deployment(
     Query(query): Query,
     upgrade: std::result::Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response> {
-    let query = ExecQuery::parse(&query)?;
-    let deployment = &find(&view.state, &caller, id)?;
+    let mut query = ExecQuery::parse(&query)?;
+    let mut deployment = &find(&view.state, &caller, id)?;
+    if query.container.is_none() && view.state.follows_primary(deployment) {
+        let (version, primary) = primary(&view.state, deployment)?;
+        (deployment, query.container) = (version, Some(primary.id.to_string()));
+    }
     check_entry(&app, &caller, &view.state, &deployment.spec)?;
     if deployment.deleting {
         return Err(ApiError::new(ErrorCode::ObjectState, format!("deployment '{id}' is being deleted")));
@@ -180,6 +184,15 @@ fn start(instance: &Instance, query: &ExecQuery) -> ExecStart {
     }
 }
 
+/// The primary with its version. A command must not reach a standby by chance.
+fn primary<'a>(state: &'a State, worker: &'a Deployment) -> Result<(&'a Arc<Deployment>, &'a Instance)> {
+    let found = state.primary_of(worker).and_then(|primary| Some((state.deployment(primary.deployment)?, &**primary)));
+    found.ok_or_else(|| {
+        let detail = format!("deployment '{}/{}' has no primary", worker.spec.namespace, worker.spec.name);
+        ApiError::new(ErrorCode::InstanceNotRunning, detail).hint("wait for the election, or select an instance with --slot")
+    })
+}
+
 /// The instance for the command, and the number of other running instances.
 pub(super) fn choose(state: &State, deployment: &Deployment, named: Option<&str>) -> Result<(Arc<Instance>, u32)> {
     let mut found: Vec<_> =
@@ -197,7 +210,7 @@ pub(super) fn choose(state: &State, deployment: &Deployment, named: Option<&str>
         ([], _) => Err(not_running(state, deployment, latest.map(|(id, state)| format!("; instance {id} is {state}")))),
         ([_, _, ..], Some(named)) => {
             let detail = format!("'{named}' matches {} running instances; use more characters of the id", found.len());
-            Err(ApiError::new(ErrorCode::RequestQuery, detail))
+            Err(ApiError::new(ErrorCode::RequestQuery, detail).hint("to select a replica by its number, use --slot"))
         }
         ([first, others @ ..], _) => Ok((Arc::clone(first), others.len() as u32)),
     }

@@ -88,10 +88,11 @@ fn choose(state: &State, deployment: &Deployment, named: Option<&str>) -> Result
     }
     let is_unreachable =
         |instance: &Instance| state.node(instance.node).is_none_or(|node| node.status == NodeStatus::Unreachable);
-    let ready = all.filter(|(version, instance)| instance.serves(&version.spec) && state.is_discoverable(version));
+    let ready = all.filter(|(version, instance)| state.gets_requests(instance, version) && state.is_discoverable(version));
     let first =
         ready.min_by_key(|(_, instance)| (is_unreachable(instance), instance.slot, std::cmp::Reverse(instance.created_at)));
     first.map(|(version, instance)| (Arc::clone(version), Arc::clone(instance))).ok_or_else(|| {
-        ApiError::new(ErrorCode::InstanceNotRunning, format!("deployment '{namespace}/{name}' has no ready instance"))
+        let missing = if state.follows_primary(deployment) { "primary" } else { "ready instance" };
+        ApiError::new(ErrorCode::InstanceNotRunning, format!("deployment '{namespace}/{name}' has no {missing}"))
     })
 }

@@ -66,7 +66,7 @@ async fn get_health_checks(
 
 /// Instances that can have results. `latest` includes only running instances.
 fn probed(state: &State, deployment: &Deployment, latest: bool) -> Vec<Arc<Instance>> {
-    if deployment.spec.health_checks.is_empty() {
+    if deployment.spec.checks().next().is_none() {
         return Vec::new();
     }
     let until = if latest { InstanceState::Exited } else { InstanceState::Removed };

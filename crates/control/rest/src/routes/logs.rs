@@ -123,6 +123,11 @@ pub(super) fn matches_instance(instance: &Instance, named: &str) -> bool {
     !named.is_empty() && (id.starts_with(named) || (named.len() >= MIN_SUFFIX && id.ends_with(named)))
 }
 
+fn is_selected(instance: &Instance, query: &LogQuery) -> bool {
+    query.container.as_deref().is_none_or(|named| matches_instance(instance, named))
+        && query.index.is_none_or(|slot| slot == instance.slot)
+}
+
 /// The instance and node of an output line.
 struct LogOrigin {
     instance: InstanceId,

@@ -29,6 +29,7 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 #[utoipa::path(post, path = "/deployments/{id}/restart", tag = "deployments",
     params(("id" = String, Path),
         ("rerun" = Option<bool>, Query, description = "First run the jobs again whose build it keeps. Their other workers with this tag restart too"),
+        ("slot" = Option<u32>, Query, description = "Only the instance of this slot of a worker, without a new version"),
         ("idempotency-key" = Option<String>, Header)),
     responses((status = 200, body = ApplyReply), (status = 404, body = ring_api::problem::Problem),
         (status = 409, body = ring_api::problem::Problem)))]
@@ -39,7 +40,16 @@ async fn restart_deployment(
     Id(id): Id<DeploymentId>,
     Query(query): Query,
 ) -> Result<Json<ApplyReply>> {
-    if query::flag(&query, "rerun")? {
+    let reruns = query::flag(&query, "rerun")?;
+    if let Some(slot) = query::slot(&query)? {
+        if reruns {
+            let reason = "'rerun' restarts whole workers: omit one of them".to_owned();
+            return Err(query::QueryError { key: "slot".to_owned(), reason }.into());
+        }
+        check_access(&app, &caller, id).await?;
+        return commit_deployments(&app, &caller, &request, Command::RestartSlot { id, slot }).await;
+    }
+    if reruns {
         return replace(&app, &caller, request, id, Command::RestartAfterJobs).await;
     }
     let Json(mut reply) = replace(&app, &caller, request, id, Command::RestartDeployment).await?;

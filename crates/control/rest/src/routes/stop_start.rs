@@ -2,8 +2,9 @@
 
 use axum::extract::State as Shared;
 use ring_api::model::{self, ApplyReply};
+use ring_api::query;
 use ring_state::Command;
-use ring_types::{ConsequenceKind, DeploymentId, Rule};
+use ring_types::{ConsequenceKind, DeploymentId};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -14,7 +15,8 @@ use crate::App;
 use crate::auth::Caller;
 use crate::body::{Body, Id, Json};
 use crate::commit::RequestContext;
-use crate::error::{ApiError, Result};
+use crate::error::Result;
+use crate::state_view::Query;
 
 /// The routes of this file, grouped by path.
 pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
@@ -26,7 +28,9 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 /// The reply comes before the instances have ended. Its outcome is `scaled`, or `unchanged` if there was nothing to stop. A
 /// stopped worker has the status `pending` with the reason `stopped`. A cancelled job fails with the reason `cancelled`.
 #[utoipa::path(post, path = "/deployments/{id}/stop", tag = "deployments",
-    params(("id" = String, Path), ("idempotency-key" = Option<String>, Header)),
+    params(("id" = String, Path),
+        ("slot" = Option<u32>, Query, description = "Only this slot of a worker, until its start or the next version"),
+        ("idempotency-key" = Option<String>, Header)),
     responses((status = 200, body = ApplyReply), (status = 404, body = ring_api::problem::Problem),
         (status = 409, body = ring_api::problem::Problem)))]
 async fn stop_deployment(
@@ -34,12 +38,14 @@ async fn stop_deployment(
     caller: Caller,
     request: RequestContext,
     Id(id): Id<DeploymentId>,
+    Query(query): Query,
 ) -> Result<Json<ApplyReply>> {
+    let command = query::slot(&query)?.map_or(Command::StopDeployment { id }, |slot| Command::StopSlot { id, slot });
     check_access(&app, &caller, id).await?;
-    commit_deployments(&app, &caller, &request, Command::StopDeployment { id }).await
+    commit_deployments(&app, &caller, &request, command).await
 }
 
-/// Starts a stopped worker. With `empty`, slots of a worker or job that wait for their data start without it.
+/// Starts a stopped worker, or its stopped slots. With `empty`, slots of a worker or job that wait for their data start without it.
 ///
 /// The outcome is `scaled`, or `unchanged` if there was nothing to start. The consequences name the data that it lacks.
 #[utoipa::path(post, path = "/deployments/{id}/start", tag = "deployments", request_body = model::StartDeployment,
@@ -55,10 +61,6 @@ async fn start_deployment(
 ) -> Result<Json<ApplyReply>> {
     let state = app.store.read().await?;
     let deployment = find(&state, &caller, id)?;
-    if body.slot.is_some() && !body.empty {
-        let message = "slot selects a slot that starts without its data: set empty to true, or omit slot";
-        return Err(ApiError::violation("empty", "start.empty", Rule::Required, message));
-    }
     let (missing, intact) =
         if body.empty { warnings::find_data(&app, &state, &deployment, body.slot).await? } else { Default::default() };
     let command = Command::StartDeployment { id, empty: body.empty, slot: body.slot, missing, intact };

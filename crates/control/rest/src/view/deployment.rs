@@ -98,6 +98,7 @@ fn with_specification(state: &State, deployment: &Deployment, spec: Specificatio
         verdict: verdict(deployment),
         release: deployment.membership.release.as_ref().map(ToString::to_string),
         anonymous_volumes: deployment.anonymous_volumes.clone(),
+        stopped_slots: state.stopped_slots(deployment).collect(),
         manifest: None,
         previous: None,
         warnings: model::Warnings::default(),
@@ -178,6 +179,7 @@ fn instance(state: &State, deployment: &Deployment, instance: &Instance) -> mode
         status: instance.state,
         ready: instance.serves(&deployment.spec),
         slot: instance.slot,
+        role: role(state, deployment, instance),
         attempt: instance.attempt,
         address: instance.network_address.map(|ip| ip.to_string()).or_else(|| instance.address.as_deref().map(str::to_owned)),
         gpus: instance.gpus.clone(),
@@ -188,6 +190,15 @@ fn instance(state: &State, deployment: &Deployment, instance: &Instance) -> mode
         message: None,
         failing_checks: failing(deployment, instance),
     }
+}
+
+fn role(state: &State, worker: &Deployment, instance: &Instance) -> Option<model::InstanceRole> {
+    worker.spec.primary.as_ref()?;
+    if state.primary_of(worker).is_some_and(|primary| primary.id == instance.id) {
+        return Some(model::InstanceRole::Primary);
+    }
+    let role = if instance.primary_since.is_some() { model::InstanceRole::SecondPrimary } else { model::InstanceRole::Standby };
+    (instance.state == InstanceState::Running && state.is_reachable(instance)).then_some(role)
 }
 
 /// Only running instances have failing checks. Ended instances have an exit status instead.
@@ -204,7 +215,8 @@ fn failing_check(deployment: &Deployment, failing: &ring_types::FailingCheck) ->
 
 /// The type of a health check by its index.
 pub(crate) fn check_type(deployment: &Deployment, check: u32) -> Option<&'static str> {
-    deployment.spec.health_checks.get(check as usize).map(|check| check.kind.as_str())
+    let spec = &deployment.spec;
+    spec.health_checks.get(check as usize).map(|check| check.kind.as_str()).or_else(|| spec.primary.as_ref().map(|_| "primary"))
 }
 
 pub(crate) const fn level(level: EventLevel) -> model::EventLevel {

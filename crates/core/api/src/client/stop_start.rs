@@ -13,6 +13,16 @@ impl Client {
         self.call(Request::new(Method::POST, &format!("/deployments/{id}/stop"))).await
     }
 
+    /// Stops one slot of a worker. Returns before its instance has ended.
+    pub async fn stop_slot(&self, id: DeploymentId, slot: u32) -> Result<ApplyReply, ClientError> {
+        self.call(Request::new(Method::POST, &format!("/deployments/{id}/stop?slot={slot}"))).await
+    }
+
+    /// Replaces the instance of one slot of a worker.
+    pub async fn restart_slot(&self, id: DeploymentId, slot: u32) -> Result<ApplyReply, ClientError> {
+        self.call(Request::new(Method::POST, &format!("/deployments/{id}/restart?slot={slot}"))).await
+    }
+
     /// Starts a stopped worker, or slots that wait for their data.
     pub async fn start_deployment(&self, id: DeploymentId, start: &StartDeployment) -> Result<ApplyReply, ClientError> {
         self.call(Request::new(Method::POST, &format!("/deployments/{id}/start")).json(start)?).await

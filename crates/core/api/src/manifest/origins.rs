@@ -69,7 +69,7 @@ fn places(path: &[&str], text: &Substitution) -> Vec<String> {
         [field @ ("command" | "entrypoint"), index] => return vec![format!("{field}{index}")],
         ["environment", key] if key.starts_with('[') => ValuePlace::Variable(text.value.split('=').next().unwrap_or_default()),
         ["environment", name] => ValuePlace::Variable(name),
-        ["health_checks", _, "command" | "url", ..] => ValuePlace::HealthChecks,
+        ["health_checks", _, "command" | "url", ..] | ["primary", "command" | "url", ..] => ValuePlace::HealthChecks,
         ["volumes", _, "backup", "command", ..] => ValuePlace::Backup,
         _ => return Vec::new(),
     };

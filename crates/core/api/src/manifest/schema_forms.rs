@@ -16,7 +16,7 @@ pub(super) fn complete(title: &str, schema: &mut Value) {
     }
     match title {
         "Config" => schema["anyOf"] = ["data", "files", "binary"].map(|field| json!({ "required": [field] })).into(),
-        "Health check" => {
+        "Health check" | "Primary" => {
             let needs = |(kind, field): (&str, &str)| json!({ "if": { "properties": { "type": { "const": kind } } }, "then": { "required": [field] } });
             schema["allOf"] = [("tcp", "port"), ("http", "url"), ("command", "command")].map(needs).into();
         }

@@ -52,12 +52,17 @@ pub struct StartDeployment {
     /// Slots that wait for their data start without it. The request fails if no slot waits.
     #[serde(default)]
     pub empty: bool,
-    /// With `empty`: only this slot, from 0. The default is all waiting slots.
+    /// Only this slot, from 0. The default is all stopped slots, or with `empty` all waiting ones.
     #[serde(default)]
     pub slot: Option<u32>,
 }
 
 impl StartDeployment {
+    /// Starts one or all stopped slots.
+    pub const fn of_slot(slot: Option<u32>) -> Self {
+        Self { empty: false, slot }
+    }
+
     /// Starts one or all waiting slots without their data.
     pub const fn without_data(slot: Option<u32>) -> Self {
         Self { empty: true, slot }
@@ -213,6 +218,9 @@ pub struct Deployment {
     /// The paths of the anonymous volumes that instances have reported, including those of the image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub anonymous_volumes: Vec<String>,
+    /// The slots of a worker that a user has stopped.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stopped_slots: Vec<u32>,
     /// The whole specification as one deployment of a manifest, without the registry password. Lists omit it, because it would
     /// double their size.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -24,6 +24,9 @@ pub struct Instance {
     /// Slot of the instance, from 0.
     #[serde(default)]
     pub slot: u32,
+    /// Only for the running instances of a worker with the field `primary`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role: Option<InstanceRole>,
     /// Attempt of a job, from 1.
     #[serde(default)]
     pub attempt: u32,
@@ -48,6 +51,29 @@ pub struct Instance {
     /// Failing health checks.
     #[serde(default)]
     pub failing_checks: Vec<FailingCheck>,
+}
+
+/// The result of the check `primary`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum InstanceRole {
+    /// The name and the routes lead to this instance.
+    Primary,
+    /// The instance does not pass the check.
+    Standby,
+    /// The instance passes the check too, or did at its last report. It gets no requests.
+    SecondPrimary,
+}
+
+impl std::fmt::Display for InstanceRole {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Primary => "primary",
+            Self::Standby => "standby",
+            Self::SecondPrimary => "second primary",
+        })
+    }
 }
 
 /// A health check that has failed as often as its `threshold`.

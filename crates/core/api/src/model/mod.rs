@@ -63,7 +63,7 @@ pub use history::{FoundRequests, LoggedRequest, MissingNode, UsageHistory, Usage
 pub use image::{BlobUpload, CommitImage, FindMissingBlobs, Image, ImageCommit, NodePlatform};
 pub use index::{IndexCounts, JobIndex};
 pub use ingress::{ConfigureIngress, Ingress, IngressNode, IngressSettings, ListedRoute, SetIngressRole};
-pub use instance::{FailingCheck, Instance};
+pub use instance::{FailingCheck, Instance, InstanceRole};
 pub use log_search::{DeletedLogs, LogSearchEnd, LogSearchEvent, LogSearchGap};
 pub use metrics::{DeploymentMetrics, InstanceMetrics, NodeUsage, NodeUsageSample, Usage};
 pub use namespace::{CreateNamespace, JobRetention, Namespace, NamespaceSecurity, Prune, PruneReply, SetJobRetention};

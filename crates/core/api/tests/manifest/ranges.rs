@@ -24,6 +24,8 @@ const NUMBERS: &[(&str, &str)] = &[
     ("gpu-request.count", "gpus: [{count: N}]"),
     ("health-check.port", "health_checks: [{type: tcp, port: N}]"),
     ("health-check.threshold", "health_checks: [{type: tcp, port: 1, threshold: N}]"),
+    ("primary.port", "primary: {type: tcp, port: N}"),
+    ("primary.threshold", "primary: {type: tcp, port: 1, threshold: N}"),
     ("placement.max_per_node", "placement: {max_per_node: N}"),
     ("port.published", "ports: [{published: N, target: 1}]"),
     ("port.target", "ports: [{published: 1, target: N}]"),

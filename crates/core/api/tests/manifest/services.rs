@@ -32,6 +32,14 @@ pub(super) const ROWS: &[Row] = &[
     ("Health check", "start_interval", "health_checks: [{type: tcp, port: 1, start_period: 1m, start_interval: 2s}]", |d| {
         d.spec.health_checks[0].start_interval == Some(ring_types::Span::seconds(2))
     }),
+    ("Deployment", "primary", "primary: {type: tcp, port: 1}", |d| d.spec.primary.is_some() && d.spec.health_checks.is_empty()),
+    ("Primary", "type", "primary: {type: tcp, port: 1}", |d| (d.spec.primary.as_ref().unwrap().interval, d.spec.primary.as_ref().unwrap().threshold) == (ring_types::Span::seconds(1), 2)),
+    ("Primary", "port", "primary: {type: tcp, port: 7}", |d| d.spec.primary.as_ref().unwrap().kind == Probe::Tcp { port: 7 }),
+    ("Primary", "url", "primary: {type: http, url: 'http://localhost/p'}", |d| d.spec.primary.as_ref().unwrap().kind.as_str() == "http"),
+    ("Primary", "command", "primary: {type: command, command: [a, b]}", |d| matches!(d.spec.primary.as_ref().unwrap().kind, Probe::Exec { .. })),
+    ("Primary", "interval", "primary: {type: tcp, port: 1, interval: 2s}", |d| d.spec.primary.as_ref().unwrap().interval == ring_types::Span::seconds(2)),
+    ("Primary", "timeout", "primary: {type: tcp, port: 1, timeout: 9s}", |d| d.spec.primary.as_ref().unwrap().timeout == ring_types::Span::seconds(9)),
+    ("Primary", "threshold", "primary: {type: tcp, port: 1, threshold: 5}", |d| d.spec.primary.as_ref().unwrap().threshold == 5),
     ("Network", "mode", "network: {mode: none}", |d| d.spec.is_offline()),
     ("Network", "join", "network: {join: [front]}", |d| d.spec.networks.open == ["front"]),
     ("Network", "join_internal", "network: {join_internal: [back]}", |d| d.spec.networks.are_internal()),

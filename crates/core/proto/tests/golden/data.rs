@@ -16,6 +16,8 @@ pub(crate) fn commands() -> Vec<Command> {
     vec![
         Command::PromoteDeployment { id: DEPLOYMENT },
         Command::StopDeployment { id: DEPLOYMENT },
+        Command::StopSlot { id: DEPLOYMENT, slot: 1 },
+        Command::RestartSlot { id: DEPLOYMENT, slot: 1 },
         Command::StartDeployment { id: DEPLOYMENT, empty: true, slot: Some(0), missing: Vec::new(), intact: Vec::new() },
         Command::LoseRuntime(LostRuntime { node: NODE, runtime: RuntimeKind::Docker, since: AT }),
     ]

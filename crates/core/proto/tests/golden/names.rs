@@ -27,7 +27,7 @@ names! {
         RotateDataKey, Reseal, SettleDataKey, RotateCa, ConfirmCa, StepCa, Hook, BeginGeneration, Rebalance,
         PromoteDeployment, RerunFailed, RunSchedule, SuspendSchedule, ConfigureNetwork, SetNamespaceNetwork, Ingress, ScaleDeployment,
         StopDeployment, StartDeployment, LoseRuntime, Host, Plain, Release, Transfer, Backup, Image, Trust, SetJobRetention,
-        Problems, DeleteAnonymousVolumes,
+        Problems, DeleteAnonymousVolumes, StopSlot, RestartSlot,
     }
     hook(HookCommand) { Create, Delete, Test, Redeliver, Settle, NoteLeader }
     host(HostCommand) { Register, Replace, NoteCopy, DeleteEmptyVolume, NoteMark, AcceptCopy, Halt }

@@ -263,6 +263,7 @@ pub(crate) fn deployment() -> Deployment {
         anonymous_volumes: Vec::new(),
         volume_origin: None,
         files_origin: None,
+        stopped_slots: Vec::new(),
         restarted_digest: None,
         exact_image: false,
         membership: Default::default(),
@@ -327,6 +328,7 @@ pub(crate) fn instance() -> Instance {
         local_image: false,
         listener: None,
         lost_output: false,
+        primary_since: None,
         host_suffix: None,
     }
 }
@@ -337,7 +339,7 @@ fn moving() -> Migration {
 
 pub(crate) fn health() -> Health {
     let failing = vec![FailingCheck { check: 1, message: "connection refused".to_owned() }];
-    Health { ready: true, failing, unproven: None }
+    Health { ready: true, failing, unproven: None, is_primary: false }
 }
 
 pub(crate) fn node() -> Node {

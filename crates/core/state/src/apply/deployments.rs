@@ -360,6 +360,7 @@ impl Tx<'_> {
             anonymous_volumes,
             volume_origin,
             files_origin: None,
+            stopped_slots: Vec::new(),
             restarted_digest,
             exact_image: true,
             membership,

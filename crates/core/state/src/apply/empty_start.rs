@@ -42,6 +42,9 @@ impl Tx<'_> {
         if !unlocked.is_empty() {
             return Ok(());
         }
+        if self.empties_member(deployment, only)? {
+            return selected.clone().try_for_each(|slot| self.empty_member(deployment, slot));
+        }
         let is_single = only.is_some() || deployment.desired_replicas() <= 1;
         let waiting: Vec<u32> = selected.filter(|slot| self.waits_for_data(deployment, *slot, is_single)).collect();
         if waiting.is_empty() {
@@ -52,6 +55,22 @@ impl Tx<'_> {
             });
         }
         self.replace_lost_data(deployment, &waiting, request)
+    }
+
+    /// The former volumes stay on their node under other names, as after the loss of a host.
+    fn empty_member(&mut self, worker: &Deployment, slot: u32) -> Result<(), RefusalReason> {
+        let own = worker.spec.volumes.iter().filter(|mount| mount.per_replica).filter_map(|mount| mount.volume_of_slot(slot));
+        let volumes: Vec<_> = own.filter_map(|name| self.state.volume_named(&worker.spec.namespace, &name).cloned()).collect();
+        for volume in volumes {
+            self.replace_by_empty(worker, &volume, Loss::OutOfReach)?;
+        }
+        if self.state.home_node(worker, slot).is_some_and(|node| self.is_leaving(node, worker)) {
+            self.forget_slot_data(worker, slot);
+        }
+        self.clear_slot(worker, slot);
+        self.note_empty_start(worker, slot);
+        self.request_snapshots();
+        Ok(())
     }
 
     fn note_empty_start(&mut self, deployment: &Deployment, slot: u32) {

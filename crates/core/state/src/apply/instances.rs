@@ -147,6 +147,8 @@ impl Tx<'_> {
         let runs = after.state == InstanceState::Running && !after.process_ended;
         let ready = runs && !after.awaits_listener() && after.health.as_deref().is_some_and(|health| health.ready);
         after.ready_at = if ready { after.ready_at.or(Some(self.at)) } else { None };
+        let claims_role = runs && after.health.as_deref().is_some_and(|health| health.is_primary);
+        after.primary_since = if claims_role { after.primary_since.or(Some(self.at)) } else { None };
     }
 
     fn record_health_events(&mut self, before: &Instance, after: &Instance) {
@@ -178,6 +180,11 @@ impl Tx<'_> {
         }
         if before.ready_at.is_none() && after.ready_at.is_some() {
             let message = "ready".to_owned();
+            self.event(after.deployment, EventLevel::Info, EventKind::InstanceReady, EventSubject::instance(after), message);
+        }
+        if before.primary_since.is_some() != after.primary_since.is_some() {
+            let verb = if after.primary_since.is_some() { "passes" } else { "no longer passes" };
+            let message = format!("slot {} {verb} the check `primary`", after.slot);
             self.event(after.deployment, EventLevel::Info, EventKind::InstanceReady, EventSubject::instance(after), message);
         }
     }

@@ -20,6 +20,8 @@ impl Tx<'_> {
             | Command::ScaleDeployment { .. }
             | Command::PromoteDeployment { .. }
             | Command::StopDeployment { .. }
+            | Command::StopSlot { .. }
+            | Command::RestartSlot { .. }
             | Command::StartDeployment { .. }
             | Command::DeleteDeployments { .. }
             | Command::Prune { .. } => self.check_changed_rows(before),
@@ -109,6 +111,7 @@ fn changes_endpoints(old: &Deployment, new: &Deployment) -> bool {
     old.spec.routes != new.spec.routes
         || old.desired_replicas() != new.desired_replicas()
         || old.stopped != new.stopped
+        || old.stopped_slots != new.stopped_slots
         || old.deleting != new.deleting
         || old.is_canary() != new.is_canary()
 }

@@ -126,6 +126,7 @@ impl Tx<'_> {
             memory_kills: 0,
             local_image: false,
             lost_output: false,
+            primary_since: None,
             listener: self.state.expected_listener(deployment),
             host_suffix: self.state.select_host_suffix(deployment, planned.slot, planned.hold),
         };

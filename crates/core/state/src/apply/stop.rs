@@ -34,7 +34,10 @@ impl Tx<'_> {
         empty: bool,
         (slot, missing, intact): (Option<u32>, &[VolumeId], &[VolumeId]),
     ) -> CommandResult {
-        let current = self.current_version(id)?;
+        let current = match slot {
+            Some(slot) if !empty => self.owner_of_slot(id, slot)?,
+            _ => self.current_version(id)?,
+        };
         self.check_data_is_free(&current.spec)?;
         let was_held = self.release_from_drill(&current);
         if empty {
@@ -44,8 +47,11 @@ impl Tx<'_> {
         } else if current.spec.kind == Kind::Job {
             return Err(reason!(StartJob, deployment = name_of(&current.spec)));
         }
-        let repeats = !empty && self.clear_ended(id, |instance| instance.completes_slot(&current.spec));
+        let is_selected = |instance: &Instance| slot.is_none_or(|slot| slot == instance.slot);
+        let repeats = !empty && self.clear_ended(id, |instance| is_selected(instance) && instance.completes_slot(&current.spec));
         let started = self.amend(&current, &current.spec);
+        // A request for the slots that wait for their data says nothing about stopped ones.
+        let resumes = (!empty || (slot.is_some() && !current.stopped)) && self.resume_slots(&current, slot);
         self.skip_unusable_jobs(&current);
         if repeats {
             self.await_dependencies(id);
@@ -53,7 +59,7 @@ impl Tx<'_> {
         if empty || repeats {
             self.reopen_verdict(id);
         }
-        let has_effect = empty || self.resume_parent(&current) || repeats;
+        let has_effect = empty || self.resume_parent(&current) || repeats || resumes;
         Ok(outcome(id, if has_effect { DeploymentChange::Scaled } else { started.outcome }))
     }
 
@@ -81,7 +87,7 @@ impl Tx<'_> {
         self.state.parent_of(update).filter(|_| waits).map(|parent| parent.id).is_some_and(|parent| self.resume(parent))
     }
 
-    fn current_version(&self, id: DeploymentId) -> Result<Arc<Deployment>, RefusalReason> {
+    pub(super) fn current_version(&self, id: DeploymentId) -> Result<Arc<Deployment>, RefusalReason> {
         let missing = || RefusalReason::not_found(Table::Deployment, id);
         let spec = &self.state.deployment(id).ok_or_else(missing)?.spec;
         let current = self.state.deployment_named(&spec.namespace, &spec.name).ok_or_else(missing)?;
@@ -107,6 +113,6 @@ impl Tx<'_> {
     }
 }
 
-fn outcome(id: DeploymentId, outcome: DeploymentChange) -> Reply {
+pub(super) fn outcome(id: DeploymentId, outcome: DeploymentChange) -> Reply {
     Reply::Deployments(vec![DeploymentOutcome { id, outcome }])
 }

@@ -46,6 +46,9 @@ fn actions(state: &State, command: &Command, reply: &Reply) -> Vec<(Subject, Str
         (Command::ScaleDeployment { id, replicas }, _) => of(*id, &format!("scaled to {replicas}")),
         (Command::PromoteDeployment { id }, _) => of(*id, "promoted"),
         (Command::StopDeployment { id }, _) => of(*id, "stopped"),
+        (Command::StopSlot { id, slot }, _) => of(*id, &format!("slot {slot} stopped")),
+        (Command::RestartSlot { id, slot }, _) => of(*id, &format!("slot {slot} restarted")),
+        (Command::StartDeployment { id, empty: false, slot: Some(slot), .. }, _) => of(*id, &format!("slot {slot} started")),
         (Command::StartDeployment { id, empty, .. }, _) => of(*id, if *empty { "started without its data" } else { "started" }),
         (Command::SuspendSchedule { id, suspended }, _) => of(*id, if *suspended { "suspended" } else { "resumed" }),
         (Command::PutSecret { namespace, name, .. }, _) => state

@@ -74,13 +74,25 @@ pub enum Command {
         /// The current version.
         id: DeploymentId,
     },
-    /// Starts a stopped worker, or slots that wait for their data.
+    /// Stops one slot of a worker until it is started again, or the worker gets a new version.
+    StopSlot {
+        /// The current version.
+        id: DeploymentId,
+        slot: u32,
+    },
+    /// Replaces the instance of one slot.
+    RestartSlot {
+        /// The current version.
+        id: DeploymentId,
+        slot: u32,
+    },
+    /// Starts a stopped worker, stopped slots, or slots that wait for their data.
     StartDeployment {
         /// The current version.
         id: DeploymentId,
         /// Slots that wait for their data start without it.
         empty: bool,
-        /// Limits `empty` to one slot.
+        /// Limits the start to one slot.
         slot: Option<u32>,
         /// With `empty`: the volumes that their nodes cannot find.
         missing: Vec<VolumeId>,

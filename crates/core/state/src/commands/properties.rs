@@ -88,7 +88,7 @@ impl Command {
             Self::RollbackDeployment(request) | Self::RerunFailed(request) => of_deployment(&request.id),
             Self::ScaleDeployment { id, .. } => of_deployment(id),
             Self::PromoteDeployment { id } => of_deployment(id),
-            Self::StartDeployment { id, .. } => of_deployment(id),
+            Self::StartDeployment { id, .. } | Self::StopSlot { id, .. } | Self::RestartSlot { id, .. } => of_deployment(id),
             Self::StopDeployment { id } => of_deployment(id),
             Self::LoseRuntime(_) => (Unchanged, BeforeChange, Objects::None),
             Self::RunSchedule(RunSchedule { id, .. }) | Self::SuspendSchedule { id, .. } => of_deployment(id),

@@ -111,7 +111,7 @@ impl State {
     /// How many more members of a worker may be down. Members with their own volumes often form a quorum, so every slot without
     /// a ready instance counts for the parallelism.
     pub fn spare_members(&self, worker: &Deployment) -> usize {
-        if !worker.spec.has_replica_volumes() {
+        if !worker.spec.has_replica_volumes() && worker.spec.primary.is_none() {
             return usize::MAX;
         }
         let down = (0..worker.desired_replicas()).filter(|slot| !self.is_served(worker, *slot)).count();

@@ -43,6 +43,7 @@ pub(super) struct Target {
     node: NodeId,
     address: Option<IpAddr>,
     pub(super) in_network: bool,
+    pub(super) is_primary: bool,
 }
 
 impl Target {
@@ -53,7 +54,8 @@ impl Target {
             None if on_host => Some(IpAddr::V4(Ipv4Addr::LOCALHOST)),
             None => instance.address.as_deref().and_then(|text| text.parse().ok()),
         };
-        Self { instance: instance.id, node: instance.node, address, in_network: instance.network_address.is_some() }
+        let (in_network, is_primary) = (instance.network_address.is_some(), instance.primary_since.is_some());
+        Self { instance: instance.id, node: instance.node, address, in_network, is_primary }
     }
 
     /// None if the ingress node cannot reach the instance.
@@ -164,7 +166,7 @@ impl State {
         if !self.routes.by_version.contains_key(&deployment) {
             return;
         }
-        let serving = self.instance(id).zip(self.deployment(deployment)).filter(|(instance, d)| instance.serves(&d.spec));
+        let serving = self.instance(id).zip(self.deployment(deployment)).filter(|(instance, d)| self.gets_requests(instance, d));
         let target = serving.map(|(instance, d)| Target::new(instance, &d.spec));
         set(&mut self.routes.targets, (deployment, id), target);
     }

@@ -61,7 +61,14 @@ impl RouteIndex {
         let tls = own.route.backend_tls();
         self.targets_of(own.rank.deployment).filter_map(move |target| {
             let address = SocketAddr::new(target.address_from(node)?, port);
-            Some(Backend { instance: target.instance, address, protocol, proxy_protocol, tls: tls.clone() })
+            Some(Backend {
+                instance: target.instance,
+                address,
+                protocol,
+                proxy_protocol,
+                tls: tls.clone(),
+                is_primary: target.is_primary,
+            })
         })
     }
 }

@@ -72,9 +72,22 @@ impl State {
         let stable = current.is_some_and(|current| current.spec.stable_name);
         let round_robin = current.is_some_and(|current| current.spec.round_robin);
         let networks = current.map_or_default(|current| current.spec.networks.clone());
+        let follows_primary = self.follows_primary(changed);
+        let primary = self.primary_of(changed).and_then(|primary| primary.network_address);
         let (index, key) = (&mut self.network, NetworkKey::Service(namespace.clone(), name.clone()));
-        let exists = virtual_ip.is_some() || !allow_from.is_empty() || !aliases.is_empty();
-        let new = exists.then_some(Service { namespace, name, virtual_ip, allow_from, aliases, stable, round_robin, networks });
+        let exists = virtual_ip.is_some() || !allow_from.is_empty() || !aliases.is_empty() || follows_primary;
+        let new = exists.then_some(Service {
+            namespace,
+            name,
+            virtual_ip,
+            allow_from,
+            aliases,
+            stable,
+            round_robin,
+            follows_primary,
+            primary,
+            networks,
+        });
         if let Some(NetworkEntry::Service(old)) = index.entries.get(&key).map(|old| &**old) {
             if new.as_ref() == Some(old) {
                 return;
@@ -162,7 +175,8 @@ impl State {
 fn endpoint(instance: &Instance, version: &Deployment, is_discoverable: bool) -> Option<Endpoint> {
     let spec = &version.spec;
     // Any other instance is ready from its start, so other nodes need no earlier message about it.
-    let is_early = spec.kind == Kind::Worker && (spec.waits_for_checks() || spec.stable_name || spec.has_replica_volumes());
+    let has_members = spec.has_replica_volumes() || spec.primary.is_some();
+    let is_early = spec.kind == Kind::Worker && (spec.waits_for_checks() || spec.stable_name || has_members);
     Some(Endpoint {
         address: instance.network_address.filter(|_| instance.uses_resources())?,
         namespace: spec.namespace.clone(),
@@ -171,7 +185,7 @@ fn endpoint(instance: &Instance, version: &Deployment, is_discoverable: bool) ->
         slot: instance.slot,
         ready: is_discoverable && instance.serves(spec),
         wanted: is_early && is_discoverable && instance.goal == Goal::Run && crate::may_start(instance),
-        member: spec.has_replica_volumes() && crate::may_run(instance),
+        member: has_members && crate::may_run(instance),
         routed_ports: crate::ingress::routed_ports(spec),
         host_suffix: instance.host_suffix,
     })

@@ -50,10 +50,11 @@ impl State {
         self.refresh_node(old);
     }
 
-    /// Both indexes read the current row, so the same calls handle a new, a changed and a deleted node.
+    /// These indexes read the current row, so the same calls handle a new, a changed and a deleted node.
     fn refresh_node(&mut self, node: &Node) {
         self.index_peer(node.id);
         self.index_ingress_node(node.id);
+        self.index_primaries_on(node.id);
     }
 
     pub(crate) fn index_slot_home(&mut self, old: Option<&SlotHome>, new: &SlotHome) {
@@ -82,6 +83,7 @@ impl State {
         self.index_service(new);
         self.index_routes(new);
         self.index_canary(new);
+        self.index_primary(new);
         self.index_unplaced(new, true);
         self.runs.extend(new.run_key());
         self.rollback_dependents.extend(new.rollback_dependency_keys());
@@ -108,6 +110,7 @@ impl State {
         self.index_service(old);
         self.index_routes(old);
         self.index_canary(old);
+        self.index_primary(old);
         self.index_progress.remove(&id);
         self.every_node.remove(&id);
     }
@@ -141,6 +144,7 @@ impl State {
         self.index_endpoint(old, Some(new));
         self.index_fallback(old, Some(new));
         self.index_target(new.deployment, new.id);
+        self.index_primary_after(new);
         // The resources of an instance never change. So the usage changes only when the instance starts or stops to count.
         let held = old.is_some_and(Instance::uses_resources);
         if held != new.uses_resources() {
@@ -166,6 +170,7 @@ impl State {
         self.index_target(old.deployment, old.id);
         self.deployment_instances.remove(&(old.deployment, old.id));
         self.slot_instances.remove(&(old.deployment, old.slot, old.id));
+        self.index_primary_after(old);
         if may_start(old) {
             edit_value(&mut self.startable, old.deployment, |startable| count(startable, false));
         }

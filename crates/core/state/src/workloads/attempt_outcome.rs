@@ -141,6 +141,7 @@ mod tests {
             local_image: false,
             listener: None,
             lost_output: false,
+            primary_since: None,
             host_suffix: None,
         }
     }

@@ -69,7 +69,8 @@ mod tests {
     fn a_reader_that_ignores_the_rules_finds_no_target_of_a_guarded_route() {
         let name = Name::new("web").unwrap();
         let (instance, address) = (InstanceId(uuid::Uuid::nil()), "10.0.0.1:80".parse().unwrap());
-        let backend = Backend { instance, address, protocol: RouteProtocol::Http, proxy_protocol: false, tls: None };
+        let backend =
+            Backend { instance, address, protocol: RouteProtocol::Http, proxy_protocol: false, tls: None, is_primary: false };
         let route = Route { redirect: Some("https://a.test".into()), ..Route::default() };
         let public = ServedRoute { backends: vec![backend.clone()], ..ServedRoute::new(route, name.clone(), name.clone()) };
         let rules = ServedRules { logins: vec![Logins::none(name, "users".into())], ..ServedRules::default() };

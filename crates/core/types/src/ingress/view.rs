@@ -23,6 +23,9 @@ pub struct Backend {
     /// None for a connection without TLS.
     #[serde(default)]
     pub tls: Option<BackendTls>,
+    /// Its connections end when another instance takes its place.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_primary: bool,
 }
 
 /// TLS between an ingress node and an instance.

@@ -64,6 +64,12 @@ pub struct Service {
     /// Stable names answer with the wanted endpoints instead.
     #[serde(default)]
     pub round_robin: bool,
+    /// The names answer with the virtual IP, which leads only to `primary`.
+    #[serde(default)]
+    pub follows_primary: bool,
+    /// None while no instance is the primary.
+    #[serde(default)]
+    pub primary: Option<Ipv4Addr>,
     /// Clients of the same namespace see the names only if they are in one of these networks.
     #[serde(default)]
     pub networks: Networks,
@@ -80,6 +86,8 @@ impl Service {
             aliases: Vec::new(),
             stable: false,
             round_robin: false,
+            follows_primary: false,
+            primary: None,
             networks: Networks::default(),
         }
     }

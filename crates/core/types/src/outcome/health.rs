@@ -14,6 +14,9 @@ pub struct Health {
     /// instance until then. The text is empty during a normal start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unproven: Option<String>,
+    /// The instance passes the check `primary`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_primary: bool,
 }
 
 /// A health check that failed `threshold` times in a row.

@@ -125,6 +125,8 @@ reasons! {
     Stopped = "stopped";
     /// The worker has no replicas.
     ScaledToZero = "scaled_to_zero";
+    /// A user has stopped some slots of the worker.
+    SlotStopped = "slot_stopped";
     /// The job runs on its schedule.
     Scheduled = "scheduled";
     /// The schedule is suspended.

@@ -116,6 +116,7 @@ impl Specification {
             ports: _,
             labels: _,
             health_checks: _,
+            primary: _,
             autoscale: _,
             restart: _,
             timeout: _,

@@ -131,7 +131,7 @@ impl Specification {
         for (index, word) in self.command.iter_mut().enumerate() {
             edit(ValuePlace::Command(index), word);
         }
-        for check in &mut self.health_checks {
+        for check in self.health_checks.iter_mut().chain(&mut self.primary) {
             match &mut check.kind {
                 Probe::Http { url: text } | Probe::Command { command: text } => edit(ValuePlace::HealthChecks, text),
                 Probe::Exec { command } => command.iter_mut().for_each(|word| edit(ValuePlace::HealthChecks, word)),

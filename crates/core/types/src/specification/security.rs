@@ -191,12 +191,12 @@ fn volumes(found: &mut SecurityCheck<'_>, allowed: &HostPaths) {
 /// Health checks run from the host. A URL with another address would therefore give access to the network of the host.
 fn health_checks(found: &mut SecurityCheck<'_>) {
     let spec = found.spec;
-    for (i, check) in spec.health_checks.iter().enumerate() {
+    for (path, check) in spec.checks_with_paths() {
         if let Probe::Http { url } = &check.kind
             && !targets_instance(url)
         {
             found.add(
-                &format!("health_checks[{i}].url"),
+                &format!("{path}.url"),
                 "health_check",
                 "health checks of other hosts",
                 "use localhost as the host of the URL",

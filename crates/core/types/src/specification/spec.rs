@@ -100,6 +100,9 @@ pub struct Specification {
     /// Requests and limits.
     pub resources: Resources,
     pub health_checks: Vec<CheckSpec>,
+    /// The check that selects the instance for the name, the routes and commands. Only its probe, its times and its threshold count.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub primary: Option<CheckSpec>,
     /// Image pull settings, and the user that runs the process.
     pub config: ImageConfig,
     pub network: NetworkMode,
@@ -201,6 +204,7 @@ impl Specification {
             labels: BTreeMap::new(),
             resources: Resources::default(),
             health_checks: Vec::new(),
+            primary: None,
             config: ImageConfig::default(),
             network: NetworkMode::Bridge,
             autoscale: None,
@@ -265,6 +269,17 @@ impl Specification {
     /// The maximum number of attempts of a job.
     pub fn attempts(&self) -> u32 {
         self.retries.saturating_add(1)
+    }
+
+    /// All checks that the agent runs. The position of a check is its number in reports.
+    pub fn checks(&self) -> impl Iterator<Item = &CheckSpec> {
+        self.health_checks.iter().chain(&self.primary)
+    }
+
+    /// Each of [`Self::checks`] with its path in the manifest.
+    pub(crate) fn checks_with_paths(&self) -> impl Iterator<Item = (String, &CheckSpec)> {
+        let listed = self.health_checks.iter().enumerate().map(|(i, check)| (format!("health_checks[{i}]"), check));
+        listed.chain(self.primary.iter().map(|check| ("primary".to_owned(), check)))
     }
 
     /// The health check that a runtime with built-in checks executes itself, with its index. It is the first readiness check with

@@ -5,6 +5,7 @@ mod job;
 mod micro_vm;
 mod network;
 mod placement;
+mod primary;
 mod process;
 mod route_rules;
 mod routes;
@@ -31,6 +32,7 @@ pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     network::rules(spec, found);
     network::names(spec, found);
     placement::rules(spec, found);
+    primary::rules(spec, found);
     process::rules(spec, found);
     routes::rules(spec, found);
     separation::rules(spec, found);
@@ -82,27 +84,22 @@ fn ports(spec: &Specification, found: &mut Vec<Violation>) {
 }
 
 fn health_checks(spec: &Specification, found: &mut Vec<Violation>) {
-    for (i, check) in spec.health_checks.iter().enumerate() {
+    for (own, check) in spec.checks_with_paths() {
         if matches!(&check.kind, Probe::Exec { command } if command.first().is_none_or(String::is_empty)) {
-            let (path, message) = (format!("health_checks[{i}].command"), "the list must start with a program");
+            let (path, message) = (format!("{own}.command"), "the list must start with a program");
             found.push(Violation::new(path, "deployment.health_checks.command", Rule::Required, message));
         }
         if check.kind == Probe::Image {
             if !process::has_oci_image(spec) {
                 let message = "only an OCI image has a health check: write type tcp, http or command";
-                found.push(Violation::new(
-                    format!("health_checks[{i}].type"),
-                    "deployment.health_checks.type",
-                    Rule::Mismatch,
-                    message,
-                ));
+                found.push(Violation::new(format!("{own}.type"), "deployment.health_checks.type", Rule::Mismatch, message));
             }
             continue;
         }
         let values = [("interval", check.interval.0), ("timeout", check.timeout.0), ("threshold", check.threshold.into())];
         for (field, _) in values.into_iter().filter(|(_, value)| *value == 0) {
             let message = format!("{field} must be above zero: remove it for the default");
-            found.push(Violation::new(format!("health_checks[{i}].{field}"), "deployment.health_checks", Rule::Zero, message));
+            found.push(Violation::new(format!("{own}.{field}"), "deployment.health_checks", Rule::Zero, message));
         }
     }
 }

@@ -7,6 +7,7 @@ mod checks;
 mod history;
 mod probe;
 mod prober;
+mod role;
 
 pub(crate) use history::{History, ProbeResult};
 pub(crate) use probe::ProbeTarget;

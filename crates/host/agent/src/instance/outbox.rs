@@ -194,7 +194,7 @@ mod tests {
     #[test]
     fn a_later_report_retains_uncommitted_fields() {
         let outbox = Outbox::default();
-        let health = |ready| Some(Health { ready, failing: Vec::new(), unproven: None });
+        let health = |ready| Some(Health { ready, failing: Vec::new(), unproven: None, is_primary: false });
         let first = InstanceReport { address: Some("10.0.0.1".into()), ..report(1, InstanceState::Running) };
         outbox.report(InstanceReport { health: health(false), ..first.clone() });
         outbox.report(InstanceReport { health: health(true), ..report(1, InstanceState::Running) });

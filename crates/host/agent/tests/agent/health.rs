@@ -168,7 +168,7 @@ async fn an_unresponsive_runtime_does_not_change_instance_health() {
     host.runtime.set_problem(None);
     host.runtime.script_default(exits(0));
     runs_more(&host, instance, 3).await;
-    assert_eq!(host.plane.health(instance), [Health { ready: true, failing: Vec::new(), unproven: None }]);
+    assert_eq!(host.plane.health(instance), [Health { ready: true, failing: Vec::new(), unproven: None, is_primary: false }]);
 }
 
 #[tokio::test]

@@ -58,6 +58,10 @@ impl Entry {
 
     /// The answer for the plain name, and for an alias.
     fn answer(&self, client: Client<'_>) -> Vec<Ipv4Addr> {
+        // Only the connections through the virtual IP end with a change of the primary. A standby needs that name too.
+        if self.service.follows_primary {
+            return self.service.virtual_ip.or(self.service.primary).into_iter().collect();
+        }
         // Programs listen on their own name, and health checks connect to it before the instance is ready.
         let own = match client {
             Client::Instance(_, source) => self.endpoints.iter().any(|one| one.address == source).then_some(source),

@@ -1,7 +1,7 @@
 //! The tracked flows to removed endpoints.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 use std::time::Duration;
 
 use netlink_packet_core::{NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NetlinkHeader, NetlinkMessage, NetlinkPayload};
@@ -13,7 +13,8 @@ use netlink_sys::{Socket, SocketAddr};
 use ring_types::network::Ipv4Net;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 
-use super::rules::Backends;
+use super::rules::{Backends, Primaries};
+use super::tickle::Tickler;
 
 /// The protocol number in `linux/netlink.h`.
 const NETLINK_NETFILTER: i32 = 12;
@@ -65,15 +66,42 @@ pub(super) async fn delete_stale(services: Ipv4Net, backends: Backends) -> io::R
         request(&socket, NLM_F_DUMP, ConntrackMessage::Get(Vec::new()), |flow| {
             stale.extend(stale_tuple(flow, services, &backends));
         })?;
-        for tuple in stale {
-            match request(&socket, NLM_F_ACK, ConntrackMessage::Delete(vec![ConntrackAttribute::CtaTupleOrig(tuple)]), drop) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                _ => {}
+        stale.into_iter().try_for_each(|tuple| delete(&socket, tuple))
+    });
+    task.await.map_err(io::Error::other)?
+}
+
+/// Ends each TCP connection to one of these virtual IPs that leads to another instance than its primary. Without its flow, the next
+/// packet of the client reaches the primary, which answers with a reset.
+pub(super) async fn end_connections(primaries: Primaries) -> io::Result<()> {
+    let task = tokio::task::spawn_blocking(move || -> io::Result<()> {
+        let (socket, tickler, mut former) = (connect()?, Tickler::new()?, Vec::new());
+        request(&socket, NLM_F_DUMP, ConntrackMessage::Get(Vec::new()), |flow| {
+            let (original, reply) = tuples(flow);
+            let ends = tcp_ends(&original).zip(addresses(&reply));
+            if let Some(((client, server), (instance, _))) = ends
+                && primaries.get(server.ip()).is_some_and(|primary| *primary != instance)
+            {
+                former.push((original, client, server));
+            }
+        })?;
+        for (tuple, client, server) in former {
+            delete(&socket, tuple)?;
+            // The client may be gone.
+            if let Err(error) = tickler.tickle(client, server) {
+                tracing::debug!(%error, %client, "cannot wake the client of a former primary");
             }
         }
         Ok(())
     });
     task.await.map_err(io::Error::other)?
+}
+
+fn delete(socket: &Socket, original: Vec<Tuple>) -> io::Result<()> {
+    match request(socket, NLM_F_ACK, ConntrackMessage::Delete(vec![ConntrackAttribute::CtaTupleOrig(original)]), drop) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
 }
 
 fn request(
@@ -108,8 +136,8 @@ fn request(
     }
 }
 
-/// Returns the original tuple of a stale flow.
-fn stale_tuple(flow: Vec<ConntrackAttribute>, services: Ipv4Net, backends: &Backends) -> Option<Vec<Tuple>> {
+/// The original tuple of a flow, and that of its replies.
+fn tuples(flow: Vec<ConntrackAttribute>) -> (Vec<Tuple>, Vec<Tuple>) {
     let (mut original, mut reply) = (Vec::new(), Vec::new());
     for attribute in flow {
         match attribute {
@@ -118,6 +146,26 @@ fn stale_tuple(flow: Vec<ConntrackAttribute>, services: Ipv4Net, backends: &Back
             _ => {}
         }
     }
+    (original, reply)
+}
+
+/// Source and destination. None for another protocol.
+fn tcp_ends(tuple: &[Tuple]) -> Option<(SocketAddrV4, SocketAddrV4)> {
+    let (from, to) = addresses(tuple)?;
+    tuple.iter().find_map(|part| {
+        let Tuple::Proto(fields) = part else { return None };
+        match fields.as_slice() {
+            [ProtoTuple::Protocol(Protocol::Tcp), ProtoTuple::SourcePort(source), ProtoTuple::DestinationPort(destination)] => {
+                Some((SocketAddrV4::new(from, *source), SocketAddrV4::new(to, *destination)))
+            }
+            _ => None,
+        }
+    })
+}
+
+/// Returns the original tuple of a stale flow.
+fn stale_tuple(flow: Vec<ConntrackAttribute>, services: Ipv4Net, backends: &Backends) -> Option<Vec<Tuple>> {
+    let (original, reply) = tuples(flow);
     let is_udp =
         original.iter().any(|part| matches!(part, Tuple::Proto(fields) if fields.contains(&ProtoTuple::Protocol(Protocol::Udp))));
     let ((_, virtual_ip), (endpoint, _)) = (addresses(&original)?, addresses(&reply)?);

@@ -30,7 +30,7 @@ pub(super) type Backends = BTreeMap<Ipv4Addr, BTreeSet<Ipv4Addr>>;
 
 pub(super) fn backends(view: &NetworkView) -> Backends {
     let (mut ready, mut backends) = (Backends::new(), Backends::new());
-    for (endpoint, service) in service_endpoints(view) {
+    for (endpoint, service) in service_endpoints(view).filter(|(_, service)| !service.follows_primary) {
         let Some(virtual_ip) = service.virtual_ip else { continue };
         if endpoint.ready {
             ready.entry(virtual_ip).or_default().insert(endpoint.address);
@@ -41,7 +41,15 @@ pub(super) fn backends(view: &NetworkView) -> Backends {
     }
     // One ready endpoint replaces all others of its service.
     backends.extend(ready);
+    backends.extend(primaries(view).into_iter().map(|(virtual_ip, primary)| (virtual_ip, BTreeSet::from([primary]))));
     backends
+}
+
+/// The primary behind each virtual IP that has one.
+pub(super) type Primaries = BTreeMap<Ipv4Addr, Ipv4Addr>;
+
+pub(super) fn primaries(view: &NetworkView) -> Primaries {
+    view.services.values().filter_map(|service| service.virtual_ip.zip(service.primary)).collect()
 }
 
 pub(super) fn keeps_endpoints(old: &Backends, new: &Backends) -> bool {

@@ -43,6 +43,7 @@ pub(crate) fn served(route: Route, addresses: &[SocketAddr]) -> ServedRoute {
         protocol: route.protocol,
         proxy_protocol: route.proxy_protocol,
         tls: None,
+        is_primary: false,
     };
     let (backends, namespace, deployment) =
         (addresses.iter().map(backend).collect(), "shop".parse().unwrap(), "web".parse().unwrap());

@@ -31,9 +31,12 @@ pub(crate) struct Exec {
     /// input
     #[arg(short, long)]
     tty: bool,
-    /// Instance: its id, a prefix of the id, or the end of the id as shown before its log lines [default: any running instance]
+    /// Instance: its id, a prefix of the id, or the end of the id as shown before its log lines [default: the primary, or any]
     #[arg(short, long = "container", value_name = "INSTANCE")]
     container: Option<String>,
+    /// The instance of this slot, from 0
+    #[arg(long, value_name = "N", conflicts_with = "container")]
+    slot: Option<u32>,
     /// Program and arguments, also after --; to run them in a shell, use `sh -c '…'`
     #[arg(trailing_var_arg = true, required = true, value_name = "CMD")]
     command: Vec<String>,
@@ -41,9 +44,14 @@ pub(crate) struct Exec {
 
 pub(crate) async fn run(client: &Client, args: Exec) -> Result<Reply, CliError> {
     let terminal = exec_session::terminal_size(args.tty)?;
-    let deployment = args.deployment.find_running(client).await?;
-    let query =
-        ExecQuery { command: args.command, container: args.container, stdin: args.stdin, terminal, window: Some(OUTPUT_WINDOW) };
+    let (deployment, container) = match args.slot {
+        Some(slot) => {
+            let (version, instance) = super::slot::find(client, &args.deployment.find(client).await?, slot).await?;
+            (version, Some(instance.id.to_string()))
+        }
+        None => (args.deployment.find_running(client).await?, args.container),
+    };
+    let query = ExecQuery { command: args.command, container, stdin: args.stdin, terminal, window: Some(OUTPUT_WINDOW) };
     let mut session = client.exec(deployment.id, &query).await.inspect_err(|error| {
         if matches!(error, ClientError::Problem(problem) if problem.is(ErrorCode::InstanceNotRunning)) {
             print_note(&separate_job(&deployment));
@@ -52,7 +60,7 @@ pub(crate) async fn run(client: &Client, args: Exec) -> Result<Reply, CliError> 
     let Started { instance, node, others, input_window } = exec_session::started(&mut session).await?;
     if others > 0 {
         let more = if others == 1 { "1 more is running".to_owned() } else { format!("{others} more are running") };
-        print_note(&format!("running in instance {instance} on {node}; {more}: select one with -c"));
+        print_note(&format!("running in instance {instance} on {node}; {more}: select one with --slot or -c"));
     }
     let end = exec_session::relay(session, input_window, args.stdin, args.tty).await?;
     if matches!(end, ExecEnd::Code(KILLED)) {

@@ -59,6 +59,9 @@ pub(crate) struct Logs {
     /// Only this index of a parallel job, with all its attempts
     #[arg(long, value_name = "N", conflicts_with = "container")]
     index: Option<u32>,
+    /// Only this slot of a worker, from 0, with all its instances
+    #[arg(long, value_name = "N", conflicts_with_all = ["container", "index", "delete", "requests"])]
+    slot: Option<u32>,
     /// Write the bytes that the runtime has stored even to a terminal, without the name of the instance before each line
     #[arg(long)]
     raw: bool,
@@ -97,7 +100,10 @@ pub(crate) async fn run(client: &Client, args: Logs) -> Result<Reply, CliError> 
     match args.deployments.as_slice() {
         [reference] if !is_search => {
             let deployment = latest_run_or_self(client, find_in(client, namespace, reference).await?).await?;
-            stream(client, deployment, &args).await
+            match args.slot {
+                Some(slot) if !args.follow => stream(client, super::slot::find(client, &deployment, slot).await?.0, &args).await,
+                _ => stream(client, deployment, &args).await,
+            }
         }
         _ if args.follow => Err(CliError::Usage("--follow needs the name of exactly one deployment".to_owned())),
         _ => search_output(client, &args).await,
@@ -110,7 +116,8 @@ async fn search_output(client: &Client, args: &Logs) -> Result<Reply, CliError> 
     }
     let targets = Targets::for_search(client, args.scope.as_deref(), &args.deployments, args.all).await?;
     let mut query = LogSearchQuery::default();
-    (query.all, query.since, query.until, query.tail, query.index) = (args.all, args.since, args.until, args.tail, args.index);
+    (query.all, query.since, query.until, query.tail, query.index) =
+        (args.all, args.since, args.until, args.tail, args.index.or(args.slot));
     query.grep.clone_from(&args.grep);
     query.container.clone_from(&args.container);
     if let Some(deployment) = targets.only().filter(|_| args.index.is_some()) {
@@ -133,10 +140,10 @@ async fn stream(client: &Client, deployment: Deployment, args: &Logs) -> Result<
         tail: args.tail,
         since: args.since,
         container: args.container.clone(),
-        index: args.index,
+        index: args.index.or(args.slot),
         follow: args.follow,
     };
-    let several = query.container.is_none() && count_instances(&deployment, args.follow) > 1;
+    let several = query.container.is_none() && args.slot.is_none() && count_instances(&deployment, args.follow) > 1;
     let prefix = (!args.raw && args.index.is_none()).then(|| LinePrefix::new(&deployment.name, several, stdout_info().colour));
     let mut printer = args.printer(prefix);
     let read = read(client, &deployment, &query, &mut printer).await;

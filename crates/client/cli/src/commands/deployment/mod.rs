@@ -19,6 +19,7 @@ pub(crate) mod rerun;
 mod restart;
 mod rollback;
 pub(crate) mod scale;
+mod slot;
 pub(crate) mod start;
 pub(crate) mod stop;
 mod wait_for;

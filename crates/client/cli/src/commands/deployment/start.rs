@@ -25,8 +25,8 @@ pub(crate) struct Start {
     /// Start slots that wait for their data without the part that is lost; also for jobs
     #[arg(long)]
     empty: bool,
-    /// With --empty: only this slot, from 0 [default: all waiting slots]
-    #[arg(long, value_name = "N", requires = "empty")]
+    /// Only this slot, from 0; with --empty, a stopped member gets new volumes [default: all stopped or waiting slots]
+    #[arg(long, value_name = "N")]
     slot: Option<u32>,
     /// Wait until all instances run and are ready; fail if this is not possible
     #[arg(long, conflicts_with = "detach")]
@@ -60,7 +60,7 @@ pub(crate) async fn run(client: &Client, args: Start) -> Result<Reply, CliError>
 
 async fn start(client: &Client, args: &Start, reference: &str) -> Result<WaitTarget, CliError> {
     let deployment = find_in(client, args.scope.as_deref(), reference).await?;
-    let request = if args.empty { StartDeployment::without_data(args.slot) } else { StartDeployment::default() };
+    let request = if args.empty { StartDeployment::without_data(args.slot) } else { StartDeployment::of_slot(args.slot) };
     let reply = client.start_deployment(deployment.id, &request).await?;
     let has_effect = reply.deployments.iter().any(|one| one.outcome != ApplyOutcome::Unchanged);
     let name = deployment.full_name();
@@ -69,7 +69,9 @@ async fn start(client: &Client, args: &Start, reference: &str) -> Result<WaitTar
         return Err(explain(client, &deployment, true).await.with_hint(hint).into());
     }
     print_data(&match (has_effect, args.slot) {
-        (false, _) => format!("deployment {name} is not stopped"),
+        (false, None) => format!("deployment {name} is not stopped"),
+        (false, Some(slot)) => format!("slot {slot} of deployment {name} is not stopped"),
+        (true, Some(slot)) if !args.empty => format!("slot {slot} of deployment {name} starts"),
         (true, Some(slot)) => format!("slot {slot} of deployment {name} starts without its data"),
         (true, None) if args.empty => format!("the waiting slots of deployment {name} start without their data"),
         (true, None) => format!("deployment {name} starts"),

@@ -33,6 +33,9 @@ pub(crate) struct Stop {
     ids: Vec<String>,
     #[command(flatten)]
     scope: NamespaceArg,
+    /// Only this slot of a worker, from 0; it stays stopped until `ring start` or the next version
+    #[arg(long, value_name = "N")]
+    slot: Option<u32>,
     /// Do not wait until the instances have ended
     #[arg(long)]
     detach: bool,
@@ -43,6 +46,14 @@ pub(crate) struct Stop {
 
 /// Requests all stops first, so that the deployments stop at the same time. A failure does not affect the others.
 pub(crate) async fn run(client: &Client, args: Stop) -> Result<Reply, CliError> {
+    if let Some(slot) = args.slot {
+        let [reference] = args.ids.as_slice() else {
+            return Err(CliError::Usage("--slot selects a slot of one deployment: name only one".to_owned()));
+        };
+        let worker = find_in(client, args.scope.as_deref(), reference).await?;
+        let limit = args.timeout.unwrap_or_else(|| default_timeout(&worker));
+        return super::slot::stop(client, &worker, slot, (!args.detach).then_some(limit)).await;
+    }
     let (mut requested, mut failures) = (Vec::new(), Vec::new());
     for reference in &args.ids {
         match StopRequest::send(client, args.scope.as_deref(), reference).await {
@@ -59,6 +70,10 @@ pub(crate) async fn run(client: &Client, args: Stop) -> Result<Reply, CliError> 
         }
     }
     collect_failures(args.ids.len(), failures)
+}
+
+fn default_timeout(deployment: &Deployment) -> Span {
+    Span(deployment.stop_grace.map_or(0, |grace| grace.0).saturating_add(EXTRA_TIME.0))
 }
 
 /// A committed stop.
@@ -86,8 +101,7 @@ impl StopRequest {
     /// Waits until no instance runs, and returns the line with the result.
     async fn wait(&self, client: &Client, timeout: Option<Span>) -> Result<String, CliError> {
         let deployment = &self.deployment;
-        let limit =
-            timeout.unwrap_or_else(|| Span(deployment.stop_grace.map_or(0, |grace| grace.0).saturating_add(EXTRA_TIME.0)));
+        let limit = timeout.unwrap_or_else(|| default_timeout(deployment));
         // A replaced version can still have instances, and they use the same data.
         let (namespaces, name) = (vec![deployment.namespace.clone()], Some(deployment.name.clone()));
         let query = DeploymentQuery { namespaces, name, ..Default::default() };

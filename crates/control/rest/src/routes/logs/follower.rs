@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 
 use super::cursor::{Cursor, Cursors, DuplicateFilter};
 use super::window::Window;
-use super::{LogOrigin, expects_output, matches_instance};
+use super::{LogOrigin, expects_output, is_selected};
 use crate::App;
 use crate::routes::sse::{EventSource, StreamItem};
 
@@ -101,7 +101,7 @@ impl LogFollower {
     /// Starts readers for new instances. `tail` and `since` apply only to output from before the request.
     fn start_readers(&mut self, first: bool) {
         let (state, records) = self.follow_versions();
-        let named = |i: &Instance| self.query.container.as_deref().is_none_or(|c| matches_instance(i, c));
+        let named = |i: &Instance| is_selected(i, &self.query);
         let instances = records.into_iter().flat_map(|id| state.instances_of(id));
         let new: Vec<_> = instances.filter(|i| named(i) && !self.followed.contains(&i.id)).cloned().collect();
         for instance in new {

@@ -14,7 +14,7 @@ use ring_types::{DeploymentId, InstanceState, NodeId};
 
 use super::cursor::{Cursor, Cursors, DuplicateFilter};
 use super::merge::Merge;
-use super::{LogOrigin, expects_output, matches_instance};
+use super::{LogOrigin, expects_output, is_selected};
 use crate::App;
 use crate::routes::sse::{EventSource, StreamItem};
 
@@ -52,7 +52,7 @@ impl History {
         query: &LogQuery,
         seen: Option<&Cursors>,
     ) -> (Self, Vec<model::LogGap>) {
-        let named = |i: &&Arc<Instance>| query.container.as_deref().is_none_or(|c| matches_instance(i, c));
+        let named = |i: &&Arc<Instance>| is_selected(i, query);
         let ran = |i: &&Arc<Instance>| i.state >= InstanceState::Starting && i.state < InstanceState::Removed;
         let instances: Vec<_> = state.instances_of(id).filter(named).filter(ran).collect();
         let start = |i: &Arc<Instance>| seen.and_then(|seen| seen.start(i.id)).unwrap_or_default();

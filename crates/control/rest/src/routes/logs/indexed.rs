@@ -12,7 +12,7 @@ use ring_api::errors::ErrorCode;
 use ring_api::model;
 use ring_api::query::{LogQuery, QueryError};
 use ring_state::{Deployment, State};
-use ring_types::{DeploymentId, IndexStatus, Timestamp};
+use ring_types::{DeploymentId, IndexStatus, Kind, Timestamp};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -37,6 +37,10 @@ pub(super) fn select(state: &State, job: &Deployment, query: &LogQuery) -> Resul
     if query.container.is_some() {
         let reason = "'container' already selects an instance: omit one of them".to_owned();
         return Err(QueryError { key: "index".to_owned(), reason }.into());
+    }
+    // The index of a worker is a slot, whose instances need no order of their own.
+    if job.spec.kind == Kind::Worker {
+        return Ok(None);
     }
     let statuses = find_progress(state, job)?.statuses();
     let problem = match statuses.get(index as usize) {

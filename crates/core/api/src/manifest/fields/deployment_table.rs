@@ -9,7 +9,7 @@ use super::client_only::{ClientOnly, ENV_FILES};
 use super::command::read_command;
 use super::container::{self, DEVICE, GPU_REQUEST, LIMIT, ULIMIT};
 use super::environment::{ENVIRONMENT, LABELS};
-use super::health_check::HEALTH_CHECK;
+use super::health_check::{HEALTH_CHECK, PRIMARY, read_primary, write_primary};
 use super::image::{IMAGE_CONFIG, ImageFields};
 use super::job::{CONCURRENCY, ParallelFields, SCHEDULE};
 use super::lifecycle::{DEPENDENCY, RESTART, RestartFields, UPDATE};
@@ -55,7 +55,7 @@ table! {
             gpus, devices, cap_add, cap_drop, ulimits, shm_size, sysctls, extra_hosts, tmpfs, read_only,
         },
         spec: Specification {
-            image, runtime, kind, command, environment, ports, routes, volumes, labels, resources, health_checks,
+            image, runtime, kind, command, environment, ports, routes, volumes, labels, resources, health_checks, primary,
             autoscale, timeout, retries, depends_on, stop_grace, stop_on_disconnect, schedule, concurrency,
             update, logs, private, keep_anonymous: _,
             process: ProcessOptions {
@@ -119,6 +119,7 @@ table! {
     "labels": LABELS, "none", "Also set on containers. `ring deployment list -l` filters by them.", labels;
     "resources": RESOURCES.shape(), "none", "", resources;
     "health_checks": list(&[HEALTH_CHECK.shape()]), "none", "", health_checks;
+    "primary": PRIMARY.shape(), "none", "Only for workers.", primary, read read_primary, write write_primary;
     "config": IMAGE_CONFIG.shape(), "none", "", config;
     "network": NETWORK.shape(), "`bridge`", "", network;
     "autoscale": AUTOSCALE.shape(), "none", "Only for workers.", autoscale;

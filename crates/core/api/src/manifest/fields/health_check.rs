@@ -4,10 +4,11 @@ use ring_types::{CheckAction, CheckSpec, Probe, Rule, Span};
 use serde_json::Value as Json;
 
 use super::command::read_command;
+use super::process::Optional;
 use crate::manifest::syntax::{Node, Value};
 use crate::manifest::table::Shape::{Boolean, Either, Words};
 use crate::manifest::table::shape::{DURATION, PORT_NUMBER, TEXT, URL, integer, list};
-use crate::manifest::table::{FieldPath, Fields, FromNode, REQUIRED, Reader, ToJson, table, unless_default};
+use crate::manifest::table::{FieldPath, Fields, FromNode, REQUIRED, Reader, Table, ToJson, table, unless_default};
 
 /// The fields of a health check. Its type decides which of them are required.
 pub(crate) struct CheckFields {
@@ -52,6 +53,21 @@ table! {
         "Time between probes within `start_period`, until one passes. It selects the \
          [timing of Compose](health-checks.md#timing-of-compose).",
         start_interval;
+}
+
+table! {
+    input PRIMARY: CheckFields = CheckFields { kind, port, url, command, check: CheckSpec { interval, timeout, threshold, .. }, .. },
+    "Primary",
+    "A check that [selects one instance](primary.md) for the name, the routes and commands. It says nothing about health. Each \
+     type has its own field, as in a [health check](#health-check).";
+    "type": Words(&["tcp", "http", "command"]), REQUIRED, "", kind;
+    "port": PORT_NUMBER, "required by its type", "For `tcp`.", port;
+    "url": URL, "required by its type", "For `http`.", url;
+    "command": Either(&[TEXT, list(&[TEXT])]), "required by its type", "For `command`.", command;
+    "interval": DURATION, "`1s`", "Time between two probes.", interval;
+    "timeout": DURATION, "`3s`", "Maximum time of a probe.", timeout;
+    "threshold": integer(1, u32::MAX), "2", "Number of failures in a row after which the instance is no longer the primary.",
+        threshold;
 }
 
 enum Command {
@@ -127,37 +143,65 @@ impl ToJson for CheckSpec {
     }
 }
 
+fn default_check() -> CheckSpec {
+    CheckSpec {
+        kind: Probe::Tcp { port: 1 },
+        interval: Span::seconds(10),
+        timeout: Span::seconds(5),
+        threshold: 3,
+        on_failure: CheckAction::default(),
+        readiness: false,
+        min_healthy_time: Span::seconds(10),
+        start_period: Span::ZERO,
+        start_interval: None,
+        implicit_readiness: true,
+    }
+}
+
 impl FromNode for CheckSpec {
     fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
-        let check = Self {
-            kind: Probe::Tcp { port: 1 },
-            interval: Span::seconds(10),
-            timeout: Span::seconds(5),
-            threshold: 3,
-            on_failure: CheckAction::default(),
-            readiness: false,
-            min_healthy_time: Span::seconds(10),
-            start_period: Span::ZERO,
-            start_interval: None,
-            implicit_readiness: true,
-        };
+        let check = default_check();
         let is_of_image = node.get("type").is_some_and(|kind| matches!(&kind.value, Value::Text(word) if word == "image"));
         let check = if is_of_image { Self { interval: Span::ZERO, timeout: Span::ZERO, threshold: 0, ..check } } else { check };
-        let mut read = CheckFields { kind: None, port: None, url: None, command: None, readiness: None, check };
-        let fields = HEALTH_CHECK.read(reader, node, at, &mut read)?;
-        let kind = read.kind?;
-        check_fields_of_type(reader, kind, &fields);
-        let kind = match kind {
-            CheckType::Tcp => Probe::Tcp { port: read.port? },
-            CheckType::Http => Probe::Http { url: read.url? },
-            CheckType::Command => match read.command? {
-                Command::Shell(command) => Probe::Command { command },
-                Command::Program(command) => Probe::Exec { command },
-            },
-            CheckType::Image => Probe::Image,
-        };
-        Some(Self { kind, readiness: read.readiness == Some(true), implicit_readiness: read.readiness.is_none(), ..read.check })
+        read_check(&HEALTH_CHECK, check, reader, node, at)
     }
+}
+
+pub(super) fn read_primary(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Optional<CheckSpec>> {
+    let defaults = CheckSpec { interval: Span::seconds(1), timeout: Span::seconds(3), threshold: 2, ..default_check() };
+    read_check(&PRIMARY, defaults, reader, node, at).map(Some)
+}
+
+/// Omits the fields that only a health check has.
+pub(super) fn write_primary(check: &impl ToJson) -> Json {
+    let mut written = check.to_json();
+    if let Json::Object(fields) = &mut written {
+        fields.retain(|name, _| PRIMARY.layout.section.fields.iter().any(|field| field.name == name));
+    }
+    written
+}
+
+fn read_check(
+    table: &Table<CheckFields>,
+    check: CheckSpec,
+    reader: &mut Reader,
+    node: &Node,
+    at: &FieldPath,
+) -> Option<CheckSpec> {
+    let mut read = CheckFields { kind: None, port: None, url: None, command: None, readiness: None, check };
+    let fields = table.read(reader, node, at, &mut read)?;
+    let kind = read.kind?;
+    check_fields_of_type(reader, kind, &fields);
+    let kind = match kind {
+        CheckType::Tcp => Probe::Tcp { port: read.port? },
+        CheckType::Http => Probe::Http { url: read.url? },
+        CheckType::Command => match read.command? {
+            Command::Shell(command) => Probe::Command { command },
+            Command::Program(command) => Probe::Exec { command },
+        },
+        CheckType::Image => Probe::Image,
+    };
+    Some(CheckSpec { kind, readiness: read.readiness == Some(true), implicit_readiness: read.readiness.is_none(), ..read.check })
 }
 
 /// Reports a missing field of this type, and fields of the other types.

@@ -8,7 +8,7 @@ use crate::manifest::syntax::Node;
 use crate::manifest::table::{FieldPath, FromNode, Reader, ToJson};
 
 /// The table reads into an `Option`, and an invalid value is a second `None`.
-type Optional<T> = Option<T>;
+pub(super) type Optional<T> = Option<T>;
 
 /// `[]`, `""` and `[""]` all mean no entrypoint, as for the engines.
 pub(super) fn entrypoint(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Optional<Vec<String>>> {

@@ -63,6 +63,7 @@ sections!(
     placement::RESOURCES,
     placement::AMOUNTS,
     health_check::HEALTH_CHECK,
+    health_check::PRIMARY,
     image::IMAGE_CONFIG,
     image::USER,
     network::NETWORK,

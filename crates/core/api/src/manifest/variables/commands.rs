@@ -17,6 +17,7 @@ use crate::manifest::table::{FieldPath, Reader};
 pub(super) fn is_command(path: &[String]) -> bool {
     match path {
         [field] => field == "command" || field == "entrypoint",
+        [check, field] => check == "primary" && field == "command",
         [list, _, field] => list == "health_checks" && field == "command",
         [list, _, policy, field] => list == "volumes" && policy == "backup" && field == "command",
         _ => false,
@@ -96,7 +97,7 @@ impl<'a> Command<'a> {
     /// `path` starts below the deployment.
     pub(super) fn new(own: &'a OwnVariables, path: &[String], node: &Node) -> Self {
         let field = path.first().map_or("", String::as_str);
-        if let ("health_checks", Value::Text(script)) = (field, &node.value) {
+        if let ("health_checks" | "primary", Value::Text(script)) = (field, &node.value) {
             return Self { own, words: vec![script.clone()], script: Some(0), is_list: false };
         }
         let before = if field == "command" { own.entrypoint.as_slice() } else { &[] };

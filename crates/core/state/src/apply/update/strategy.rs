@@ -35,8 +35,12 @@ impl Tx<'_> {
         // No instance serves yet, so the new version can wait until the old ones have stopped and have reported their volumes.
         let awaits_volumes = keeps_volumes && self.may_have_unknown_volumes(base);
         let may_roll = pace != Pace::Together && active && !awaits_volumes && self.state.can_roll_out(&base.spec, &request.spec);
-        let stops_first =
-            pace == Pace::StopFirst || self.shares_slot_data(base, request) || self.is_asked_to_stop_first(&request.spec);
+        // The members of a worker with a primary know each other by their slots, and the order of the slots matters.
+        let has_primary = base.spec.primary.is_some() || request.spec.primary.is_some();
+        let stops_first = pace == Pace::StopFirst
+            || has_primary
+            || self.shares_slot_data(base, request)
+            || self.is_asked_to_stop_first(&request.spec);
         let has_several = request.spec.every_node || (base.desired_replicas() > 1 && request.spec.wanted() > 1);
         let runs_twice = base.desired_replicas() > 1 || request.spec.wanted() > 1 || routes_of(&request.spec).next().is_some();
         let rolls = runs_twice || !request.spec.health_checks.is_empty() || request.spec.update.is_some();

@@ -149,6 +149,8 @@ fn deployments_and_objects() -> Vec<Case> {
         (Command::ScaleDeployment { id: replace.id, replicas: 2 }, Unchanged, Anytime, "ns: deployment web scaled"),
         (Command::PromoteDeployment { id: replace.id }, Unchanged, Anytime, "ns: deployment web"),
         (Command::StopDeployment { id: replace.id }, Unchanged, Anytime, "ns: deployment web scaled"),
+        (Command::StopSlot { id: replace.id, slot: 0 }, Unchanged, Anytime, "ns: deployment web"),
+        (Command::RestartSlot { id: replace.id, slot: 0 }, Unchanged, Anytime, "ns: deployment web scaled"),
         (
             Command::StartDeployment { id: replace.id, empty: true, slot: None, missing: Vec::new(), intact: Vec::new() },
             Unchanged,
@@ -349,6 +351,7 @@ macro_rules! variants {
 variants! {
     command_name, COMMANDS, Command {
         Bootstrap, Apply, RestartDeployment, RestartAfterJobs, RollbackDeployment, RerunFailed, RunSchedule, ScaleDeployment, PromoteDeployment,
+        StopSlot, RestartSlot,
         StopDeployment, StartDeployment, LoseRuntime, Host, Transfer, Backup, Image, Trust, SuspendSchedule, ConfigureNetwork,
         SetNamespaceNetwork, Ingress, DeleteDeployments, Prune, CreateNamespace, DeleteNamespace, SetNamespaceSecurity,
         PutSecret, DeleteSecret, PutConfig, DeleteConfig, CreateVolume, DeleteVolume, Plain, CreateUser, UpdateUser, DeleteUser,

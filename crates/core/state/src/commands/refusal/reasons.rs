@@ -175,7 +175,7 @@ reasons! {
          lost with `ring node lost NODE` first";
     513 SlotDoesNotWait { deployment, slot } Invalid
         "deployment '{deployment}' has no slot {slot} that waits for its data: if the node with the data will not return, \
-         declare it lost with `ring node lost NODE` first";
+         declare it lost with `ring node lost NODE` first; to empty a member with `per_replica`, stop its slot first";
     514 VolumeStillShared { deployment, volume } Conflict
         "deployment '{deployment}' still uses volume '{volume}': run `ring stop {deployment}` first";
     515 NothingToUndo { deployment, id } Invalid
@@ -416,6 +416,15 @@ reasons! {
     1700 ClusterHalted { node } Conflict
         "the cluster runs from an old copy of its data, which lacks changes that node '{node}' has seen, so it changes nothing; \
          run `ring cluster recover` on a control node";
+
+    1800 NoSuchSlot { deployment, slot } Invalid
+        "deployment '{deployment}' has no slot {slot}; only workers have slots, and `ring ps -o wide` shows them";
+    1801 LastSlot { deployment, slot } Invalid
+        "slot {slot} is the last one of '{deployment}' that is not stopped; to stop it too, run `ring stop {deployment}`";
+    1802 SlotStillRuns { deployment, slot } Conflict
+        "slot {slot} of '{deployment}' has not ended yet; wait for that with `ring stop {deployment} --slot {slot}`";
+    1803 NoOtherMember { deployment, slot } Conflict
+        "no other slot of '{deployment}' is ready, so slot {slot} could copy its data from none; start the others first";
 
     // No rule gives these reasons. Migrated replies and audit lines can have them.
     537 CanaryIngressTooOld { deployment, node } Conflict

@@ -264,7 +264,7 @@ impl Checks {
         } else {
             unproven.is_none()
         };
-        Health { ready, failing: failing.collect(), unproven }
+        Health { ready, failing: failing.collect(), unproven, is_primary: false }
     }
 }
 

@@ -37,6 +37,10 @@ impl History {
         results.push_back(result);
     }
 
+    pub(crate) fn has(&self, check: u32) -> bool {
+        lock(&self.results).iter().any(|result| result.check == check)
+    }
+
     /// The last `limit` results, oldest first. 0 returns all of them.
     pub(crate) fn last(&self, limit: usize) -> Vec<ProbeResult> {
         let results = lock(&self.results);

@@ -17,6 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::checks::{Age, Checks};
 use super::history::{History, ProbeResult};
 use super::probe::{NativeResults, ProbeOutcome, ProbeTarget, probe};
+use super::role::RoleWatch;
 use crate::instance::mailbox::Mailbox;
 use crate::short_id::short_id;
 
@@ -93,16 +94,19 @@ impl ProbeLoop {
             // The default of an instance without reported health.
             *published = Some(checks.health(clock.age()));
         }
+        let mut is_primary = published.as_ref().is_some_and(|held| held.is_primary);
+        let mut roles = RoleWatch::new(&self.subject, &self.history, &self.mailbox, is_primary).roles().boxed().fuse();
         loop {
             for place in checks.due(clock.age()) {
                 runs.push(self.run_check(place, checks.spec(place), last_probe_at, checks.is_early(place)).boxed());
             }
-            let later = self.publish_change(checks.health(clock.age()), published, &mut quiet);
+            let later = self.publish_change(Health { is_primary, ..checks.health(clock.age()) }, published, &mut quiet);
             let wake = checks.next_wakeup().map(|age| clock.at(age)).into_iter().chain(later).min();
             tokio::select! {
                 Some(turn) = runs.next() => {
                     last_probe_at = self.apply_run(&mut checks, turn, clock.age()).or(last_probe_at);
                 }
+                Some(role) = roles.next() => is_primary = role,
                 () = sleep_until(wake.unwrap_or_else(Instant::now)), if wake.is_some() => {}
                 () = self.probe_now.notified() => if let Some(place) = native {
                     checks.probe_now(place, clock.age());
@@ -206,7 +210,9 @@ impl ProbeLoop {
         let now = Instant::now();
         // An update waits for the first complete evidence.
         let is_first_proof = !quiet.was_proven && health.ready && health.unproven.is_none();
-        if quiet.until > now && !is_first_proof {
+        // Clients wait for a new primary.
+        let is_promotion = health.is_primary && !published.as_ref().is_some_and(|old| old.is_primary);
+        if quiet.until > now && !is_first_proof && !is_promotion {
             return Some(quiet.until);
         }
         *quiet = Quiet { until: now + REPORT_INTERVAL, was_proven: quiet.was_proven || is_first_proof };

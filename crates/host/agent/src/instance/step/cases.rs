@@ -419,7 +419,7 @@ fn a_process_runs_when_it_has_stayed_alive_or_is_ready() {
     begun().with(|v| v.stable_at = Some(Span(50_000))).is("report running");
     begun().sees(ended()).is("write Exited code 7");
     let mut ready = begun();
-    ready.record.as_mut().unwrap().health = Some(Health { ready: true, failing: Vec::new(), unproven: None });
+    ready.record.as_mut().unwrap().health = Some(Health { ready: true, failing: Vec::new(), unproven: None, is_primary: false });
     ready.is("report running");
     run(Running).phase(Phase::Started).sees(running()).with(|v| v.stable_at = Some(Span(50_600))).is("wait");
     goal(Goal::Stop, Claimed)

@@ -96,6 +96,13 @@ pub enum Client {
 }
 
 impl RunState {
+    /// Lets each report go out again, because a new epoch can be that of a restored cluster.
+    pub fn forget_reports(&mut self) {
+        (self.queued_state, self.committed_state, self.queued_health) = (None, None, None);
+        (self.queued_volumes, self.queued_paths, self.queued_end) = (false, false, false);
+        (self.queued_listener, self.queued_preparation, self.queued_memory_kills) = (None, None, 0);
+    }
+
     /// Records that a report was queued.
     pub fn record_queued(&mut self, report: &InstanceReport) {
         self.queued_state = self.queued_state.max(Some(report.state));
@@ -111,8 +118,12 @@ impl RunState {
     }
 }
 
-/// Whether the agent probes the instances of this specification: their health checks, or the ports of their routes.
+/// Whether the agent probes the instances of this specification: their checks, or the ports of their routes.
 pub(crate) fn is_probed(spec: &Specification) -> bool {
+    has_evidence_to_collect(spec) || spec.primary.is_some()
+}
+
+fn has_evidence_to_collect(spec: &Specification) -> bool {
     !spec.health_checks.is_empty() || !routed_ports(spec).is_empty()
 }
 
@@ -324,7 +335,12 @@ impl InstanceFacts<'_> {
             }
             Desired::Unknown | Desired::Unassigned => (record.generation, record.may_end),
         };
-        let reported = self.run_state.committed_state.max(record.reported);
+        // A restored cluster has forgotten reports that it had confirmed.
+        let confirmed = match self.desired {
+            Desired::Assigned(assignment) if generation > record.generation => record.reported.min(Some(assignment.state)),
+            _ => record.reported,
+        };
+        let reported = self.run_state.committed_state.max(confirmed);
         let health = self.run_state.health.as_ref().or(record.health.as_ref());
         let volumes = self.run_state.volumes.as_ref().unwrap_or(&record.volumes);
         let process = self.run_state.process.as_ref().or(record.process.as_ref());
@@ -443,7 +459,8 @@ impl InstanceFacts<'_> {
     /// A dead process is not ready, also if its command checks cannot run. Without readiness checks, the leader takes an instance
     /// without a health as ready. So its first report says that it is not ready.
     fn health(&self, record: &Record) -> Option<Health> {
-        let awaits_probes = matches!(self.desired, Desired::Assigned(one) if is_probed(&one.spec) && !one.spec.is_gated());
+        let awaits_probes =
+            matches!(self.desired, Desired::Assigned(one) if has_evidence_to_collect(&one.spec) && !one.spec.is_gated());
         record
             .health
             .clone()

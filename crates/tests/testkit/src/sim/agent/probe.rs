@@ -37,7 +37,8 @@ impl Sim {
             let check = self.rng.range(0, spec.health_checks.len() as u64) as u32;
             let failing: Vec<_> = fails.then(|| FailingCheck { check, message: "refused".to_owned() }).into_iter().collect();
             let old = age >= READY_AFTER && spec.image != NEVER_READY_IMAGE;
-            known.volatile.health = Some(Health { ready: (old || !spec.is_gated()) && !fails, failing, unproven: None });
+            known.volatile.health =
+                Some(Health { ready: (old || !spec.is_gated()) && !fails, failing, unproven: None, is_primary: false });
         }
         // A real session keeps reports in order. Here an older one can win, so the agent repeats the news that the cluster lacks.
         let recorded = self.control.tip().instance(instance).filter(|recorded| recorded.state == InstanceState::Running);

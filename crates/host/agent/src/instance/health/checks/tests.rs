@@ -27,7 +27,7 @@ fn without_early_probes() -> CheckSpec {
 
 fn held(ready: bool, failing: &[u32]) -> Health {
     let failing = failing.iter().map(|check| FailingCheck { check: *check, message: "before".into() });
-    Health { ready, failing: failing.collect(), unproven: None }
+    Health { ready, failing: failing.collect(), unproven: None, is_primary: false }
 }
 
 fn seen(healthy: bool) -> CheckResult {
@@ -188,7 +188,12 @@ fn native_health_results_are_accepted() {
     checks.mark_failing(0, "exit code 1");
     assert_eq!(
         checks.health(Span::ZERO),
-        Health { ready: false, failing: vec![FailingCheck { check: 0, message: "exit code 1".into() }], unproven: None }
+        Health {
+            ready: false,
+            failing: vec![FailingCheck { check: 0, message: "exit code 1".into() }],
+            unproven: None,
+            is_primary: false
+        }
     );
     assert_eq!(fails(&probe(&mut checks, 1_000, true)), [0; 0]);
 }
