@@ -55,9 +55,16 @@ impl Restart {
                 }
             }
         }
-        let options =
-            StartOptions { data_dir, advertise: None, control_nodes: Vec::new(), api_listen: None, moved: false, settings };
-        StartingNode::prepare_with(options, Some(tls)).await?.start().await
+        loop {
+            let (data_dir, settings) = (data_dir.clone(), settings.clone());
+            let options =
+                StartOptions { data_dir, advertise: None, control_nodes: Vec::new(), api_listen: None, moved: false, settings };
+            match async { StartingNode::prepare_with(options, Some(Arc::clone(&tls))).await?.start().await }.await {
+                // A second command, such as the one after `--dry-run`, has taken the store first.
+                Err(NodeError::Store(StoreError::Locked { .. })) => sleep(POLL_INTERVAL).await,
+                started => return started,
+            }
+        }
     }
 }
 
