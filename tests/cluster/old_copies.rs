@@ -201,7 +201,8 @@ fn a_restored_majority_that_uses_a_term_again_is_noticed() {
     let copies = [1, 2].map(|index| OldCopy::take(cluster.control(index), "store").unwrap());
     start_all(cluster.controls());
     create_namespaces(&cluster, 0, "early", 11);
-    cluster.control(0).stop().unwrap();
+    // A stop would hand the leadership over in a later term, with which this control node could win the next election.
+    cluster.control(0).kill9().unwrap();
     copies.iter().try_for_each(OldCopy::restore).unwrap();
     start_all(&cluster.controls()[1..]);
     create_namespaces(&cluster, 1, "late", 30);

@@ -146,13 +146,24 @@ impl PeerConnection {
                 Ok(Some(Ok(reply))) => {
                     open.received += 1;
                     open.window.answered();
-                    return Some(append_result(reply).map_err(unreadable));
+                    return Some(self.read_append_reply(reply));
                 }
                 Ok(Some(Err(status))) => return Some(Err(self.request_error(self.channel_kind, &status))),
                 Err(_) if open.window.sent() == open.received => {}
                 Err(_) => return Some(Err(self.timeout_error(RPCTypes::AppendEntries, self.reply_timeout))),
             }
         }
+    }
+
+    fn read_append_reply(&self, reply: wire::AppendReply) -> Result<AppendResult<Types>, RpcError> {
+        Ok(match append_result(reply).map_err(unreadable)? {
+            // This member has forgotten its campaign in that term, so it runs from an old copy. openraft steps down only for the
+            // vote of another member.
+            Err(AppendError::HigherVote(vote)) if vote.leader_id.voted_for == self.me => {
+                Err(AppendError::HigherVote(Vote::new(vote.leader_id.term, self.target)))
+            }
+            result => result,
+        })
     }
 
     async fn send_snapshot(&self, vote: &Vote, file: SnapshotFile) -> Result<SnapshotResponse<Types>, RpcError> {
@@ -259,7 +270,7 @@ impl RaftNetworkV2<Types> for PeerConnection {
         let message = self.peers.addressed_request(self.target, append_to(&rpc));
         let call = async move |mut client: Client| client.append(message).await;
         let reply = self.call(self.channel_kind, RPCTypes::AppendEntries, option.soft_ttl(), call).await?;
-        append_result(reply).map_err(unreadable)
+        self.read_append_reply(reply)
     }
 
     fn stream_append<'s, S>(
