@@ -439,6 +439,7 @@ export interface components {
             status: components["schemas"]["DeploymentStatus"];
             stop_grace?: components["schemas"]["Duration"] | null;
             stop_on_disconnect?: components["schemas"]["Duration"] | null;
+            stopped_slots?: number[];
             timeout?: components["schemas"]["Duration"] | null;
             updated_at: components["schemas"]["Timestamp"];
             verdict?: components["schemas"]["Verdict"];
@@ -668,6 +669,7 @@ export interface components {
             node?: string | null;
             node_id?: components["schemas"]["Id"] | null;
             ready?: boolean;
+            role?: components["schemas"]["InstanceRole"] | null;
             slot?: number;
             started_at?: components["schemas"]["Timestamp"] | null;
             status: components["schemas"]["InstanceState"];
@@ -680,6 +682,7 @@ export interface components {
             slot: number;
             usage?: components["schemas"]["Usage"] | null;
         };
+        InstanceRole: "primary" | "standby" | "second_primary";
         InstanceState: "assigned" | "claimed" | "preparing" | "starting" | "running" | "lost" | "exited" | "removed";
         JobIndex: {
             attempts: number;
@@ -938,6 +941,7 @@ export interface components {
             pids_limit?: number;
             placement?: components["schemas"]["ManifestPlacement"];
             ports?: (components["schemas"]["ManifestPort"] | (string | number | boolean))[];
+            primary?: components["schemas"]["ManifestPrimary"];
             private?: (string | number | boolean)[];
             read_only?: boolean;
             replicas?: number | "all";
@@ -1054,6 +1058,15 @@ export interface components {
             protocol?: "tcp" | "udp";
             published: number;
             target: number;
+        };
+        ManifestPrimary: {
+            command?: (string | number | boolean) | (string | number | boolean)[];
+            interval?: string;
+            port?: number;
+            threshold?: number;
+            timeout?: string;
+            type: "tcp" | "http" | "command";
+            url?: string;
         };
         ManifestRateLimit: {
             burst?: number;
@@ -1519,7 +1532,7 @@ export interface components {
             duration: components["schemas"]["Duration"];
             target: string;
         };
-        Reason: "exit_code" | "signal" | "oom_killed" | "timeout" | "max_failed" | "cancelled" | "replaced" | "drained" | "disconnected" | "unhealthy" | "stopped_by_check" | "host_shutdown" | "engine_restarted" | "interrupted" | "host_memory" | "client_lost" | "node_lost" | "node_removed" | "ledger_lost" | "instance_vanished" | "vm_lost" | "host_restarted" | "cluster_restored" | "unknown" | "image_not_found" | "image_pull" | "create" | "network" | "config" | "file_system" | "node_gone" | "other" | "not_placed" | "insufficient_resources" | "no_matching_node" | "runtime_unavailable" | "replacing" | "queued" | "dependency_waiting" | "dependency_missing" | "dependency_failed" | "volume_outdated" | "drill" | "unproven" | "stopped" | "scaled_to_zero" | "scheduled" | "suspended" | "schedule" | "rolling_out" | "canary_waiting" | "canary_observing" | "keeping_previous" | "rollout_deadline" | "route_not_moved" | "canary_errors" | "canary_unobserved" | "crash_loop_back_off" | "create_container_error" | "config_error" | "file_system_error";
+        Reason: "exit_code" | "signal" | "oom_killed" | "timeout" | "max_failed" | "cancelled" | "replaced" | "drained" | "disconnected" | "unhealthy" | "stopped_by_check" | "host_shutdown" | "engine_restarted" | "interrupted" | "host_memory" | "client_lost" | "node_lost" | "node_removed" | "ledger_lost" | "instance_vanished" | "vm_lost" | "host_restarted" | "cluster_restored" | "unknown" | "image_not_found" | "image_pull" | "create" | "network" | "config" | "file_system" | "node_gone" | "other" | "not_placed" | "insufficient_resources" | "no_matching_node" | "runtime_unavailable" | "replacing" | "queued" | "dependency_waiting" | "dependency_missing" | "dependency_failed" | "volume_outdated" | "drill" | "unproven" | "stopped" | "scaled_to_zero" | "slot_stopped" | "scheduled" | "suspended" | "schedule" | "rolling_out" | "canary_waiting" | "canary_observing" | "keeping_previous" | "rollout_deadline" | "route_not_moved" | "canary_errors" | "canary_unobserved" | "crash_loop_back_off" | "create_container_error" | "config_error" | "file_system_error";
         Rebalance: {
             moves: components["schemas"]["Move"][];
             revision?: number;

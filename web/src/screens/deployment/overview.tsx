@@ -48,9 +48,10 @@ function Instances({ row, instances }: { row: Row; instances: Api["Instance"][] 
           </Empty>
         }
         columns={{
-          Instance: ({ id, address }) => (
+          Instance: ({ id, address, slot, role }) => (
             <>
               <code>{shortId(id)}</code>
+              <Message text={row.kind === "worker" ? `Slot ${slot}${role ? `, ${role.replace("_", " ")}` : ""}` : null} />
               <Message text={address} />
             </>
           ),
