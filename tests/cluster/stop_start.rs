@@ -123,8 +123,8 @@ fn a_rejected_stop_or_start_names_the_cause() {
     let id = cluster.apply_one(worker("web", Runtime::Process, "sleep 1000")).unwrap();
     cluster.wait_status(&id, "running").unwrap();
     assert!(failure(&cluster, &["start", "web", "--empty"]).1.contains("data"));
-    let reply = cluster.post(0, &format!("/deployments/{id}/start"), &json!({ "slot": 0 }), &new_key()).unwrap();
-    assert_eq!(reply.status, 422);
+    let reply = cluster.post(0, &format!("/deployments/{id}/start"), &json!({ "slot": 1 }), &new_key()).unwrap();
+    assert!(reply.status == 409 && reply.body.contains("has no slot 1"), "{}", reply.body);
 
     cluster.cli().ok(["stop", "web"]).unwrap();
     cluster.cli().ok(["namespace", "security", "test", "restricted"]).unwrap();

@@ -160,9 +160,8 @@ impl<'a> Tx<'a> {
             Command::PromoteDeployment { id } => self.promote_deployment(*id),
             Command::StopDeployment { id } => self.stop_deployment(*id),
             Command::StopSlot { id, slot } => self.stop_slot(*id, *slot),
-            Command::RestartSlot { id, slot } => self.restart_slot(*id, *slot),
             Command::StartDeployment { id, empty, slot, missing, intact } => self.start(*id, *empty, (*slot, missing, intact)),
-            Command::RerunFailed(replacement) => self.restart_member(replacement, Self::rerun_failed),
+            Command::RerunFailed(_) | Command::RestartSlot { .. } => self.renew(command),
             Command::RunSchedule(request) => self.run_schedule(request),
             Command::SuspendSchedule { id, suspended } => self.suspend_schedule(*id, *suspended),
             Command::DeleteDeployments { ids } => self.delete_deployments(ids),
@@ -240,12 +239,14 @@ impl<'a> Tx<'a> {
         }
     }
 
-    /// The part of [`Self::run`] for the commands that derive a new version from a stored one.
+    /// The part of [`Self::run`] for the commands that run a stored version again.
     fn renew(&mut self, command: &Command) -> CommandResult {
         match command {
             Command::RestartDeployment(replacement) => self.restart_with_dependents(replacement),
             Command::RestartAfterJobs(replacement) => self.restart_after_jobs(replacement),
             Command::RollbackDeployment(replacement) => self.rollback_member(replacement),
+            Command::RerunFailed(replacement) => self.restart_member(replacement, Self::rerun_failed),
+            Command::RestartSlot { id, slot } => self.restart_slot(*id, *slot),
             other => self.run(other),
         }
     }

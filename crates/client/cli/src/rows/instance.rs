@@ -121,12 +121,12 @@ mod tests {
     fn an_instance_shows_its_own_state() {
         let worker = worker();
         let first = shown(&worker, Some(0));
-        assert_eq!(first[..5], ["production/api", "running", "2/3", "00000022", "host-1"]);
-        assert_eq!(first[11], "");
+        assert_eq!(first[..6], ["production/api", "running", "2/3", "", "00000022", "host-1"]);
+        assert_eq!((first[11].as_str(), first[13].as_str()), ("1", ""));
         let second = shown(&worker, Some(1));
-        assert_eq!((second[1].as_str(), second[11].as_str()), ("not ready", "http check fails: HTTP 503"));
+        assert_eq!((second[1].as_str(), second[13].as_str()), ("not ready", "http check fails: HTTP 503"));
         let none = shown(&worker, None);
-        assert_eq!((none[1].as_str(), none[3].as_str()), ("running", ""));
+        assert_eq!((none[1].as_str(), none[4].as_str()), ("running", ""));
         assert_eq!(shown(&job(), Some(0))[1..3], ["exit 7", ""]);
     }
 

@@ -308,13 +308,12 @@ impl Tx<'_> {
     }
 
     pub(super) fn create(&mut self, request: &ApplyDeployment, follows: &Predecessor<'_>) {
-        let (before, replaces, rollout) = match follows {
-            Predecessor::Deleting(deleting) => (None, *deleting, None),
-            Predecessor::Replaced(old) => (Some(*old), Some(old.id), None),
-            Predecessor::RollingUpdate(parent, options) => {
-                let RolloutOptions { deadline, strategy } = *options;
+        let (before, replaces, rollout) = match *follows {
+            Predecessor::Deleting(deleting) => (None, deleting, None),
+            Predecessor::Replaced(old) => (Some(old), Some(old.id), None),
+            Predecessor::RollingUpdate(parent, RolloutOptions { deadline, strategy }) => {
                 let (phase, progress_at) = (RolloutPhase::Progressing, self.at);
-                (Some(*parent), None, Some(Rollout { phase, deadline, progress_at, ready: 0, strategy, canary: None }))
+                (Some(parent), None, Some(Rollout { phase, deadline, progress_at, ready: 0, strategy, canary: None }))
             }
         };
         let History { previous, restarted_digest, skipped, untested } = history(before, request);

@@ -140,17 +140,14 @@ impl Specification {
             one_off: _,
         } = self;
         let (nodes, constraints) = (placement.nodes.clone(), placement.constraints.clone());
+        let is_inherited = |name: &&String| name.starts_with("environment") || name.starts_with("entrypoint");
         Self {
             environment: environment.clone(),
             resources: *resources,
             config: config.clone(),
             network: *network,
             networks: networks.clone(),
-            private: private
-                .iter()
-                .filter(|name| name.starts_with("environment") || name.starts_with("entrypoint"))
-                .cloned()
-                .collect(),
+            private: private.iter().filter(is_inherited).cloned().collect(),
             placement: Placement { nodes, constraints, ..Placement::default() },
             stop_grace: *stop_grace,
             container: container.clone(),

@@ -32,7 +32,7 @@ pub(crate) async fn run(client: &Client, args: HealthChecks) -> Result<Reply, Cl
         results.iter().filter(|result| result.status == HealthCheckStatus::Unreachable).map(|r| r.node.as_str()).collect();
     unreachable.dedup();
     let mut reply = Reply::view(ListView(results.clone()), args.output.format);
-    if deployment.health_checks.is_empty() && results.is_empty() {
+    if deployment.health_checks.is_empty() && deployment.instances.iter().all(|instance| instance.role.is_none()) {
         reply = reply.note(format!("deployment '{}' has no health checks", deployment.name));
     }
     if !unreachable.is_empty() {
