@@ -4,7 +4,7 @@ use std::fs::{File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ring_ca::pki::{HostFiles, HostRecord};
 use ring_ca::tls::HostTls;
@@ -16,6 +16,7 @@ use super::host::store_dir;
 use super::{ControlNode, NodeError, Settings, StartOptions, StartingNode};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const OFFER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Why a control node has to start again.
 pub(super) enum Cause {
@@ -96,6 +97,11 @@ impl RecoveryLock {
 
     /// Fails unless the cluster has halted.
     pub(super) fn take(data_dir: &Path) -> io::Result<Self> {
+        // Clients can see the halt before the control node has offered the lock.
+        let deadline = Instant::now() + OFFER_TIMEOUT;
+        while !Self::is_offered(data_dir) && Instant::now() < deadline {
+            std::thread::sleep(POLL_INTERVAL);
+        }
         let file = File::open(Self::path(data_dir))?;
         file.lock().map(|()| Self { _file: file })
     }
