@@ -7,7 +7,6 @@ mod show;
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
 use ring_api::model::{Node, NodeDetails, NodePatch, NodeProblem};
-use ring_types::NodeStatus;
 
 use super::drain::{self, Drain};
 use super::node_info::find;
@@ -146,7 +145,7 @@ async fn lost(client: &Client, args: Lost) -> Result<Reply, CliError> {
 
 /// Names what `ring node lost` gives up: a silent node, or the silent runtimes of a ready node.
 fn lost_subject(node: &Node, details: &[NodeDetails]) -> Result<String, CliError> {
-    if matches!(node.status, NodeStatus::Unreachable | NodeStatus::Lost) {
+    if node.status.is_down() {
         return Ok(node.name.clone());
     }
     let problems = details.iter().filter(|details| details.node.id == node.id).flat_map(|details| &details.problems);

@@ -1,7 +1,7 @@
 //! The texts of alerts.
 
 use ring_state::{Deployment, MemberState, Phase, Problem, State, Subject, Symptom, rounded};
-use ring_types::{Kind, Name, NodeStatus, ProblemKind, ReleaseStatus, SubjectKind, Timestamp};
+use ring_types::{Kind, Name, ProblemKind, ReleaseStatus, SubjectKind, Timestamp};
 
 use super::{FAILURE_AGE, release_before};
 
@@ -16,7 +16,7 @@ pub(super) fn opened(state: &State, symptom: &Symptom, since: Timestamp) -> Stri
         cause => Some(cause),
     };
     // A host that is down is a more likely cause than the last release.
-    let has_lost_host = state.nodes().any(|node| matches!(node.status, NodeStatus::Unreachable | NodeStatus::Lost));
+    let has_lost_host = state.nodes().any(|node| node.status.is_down());
     let release = release_before(state, subject, since).filter(|_| !has_lost_host).map(|release| {
         format!("release {} of '{}' started {} earlier", release.number, release.name, rounded(since.since(release.created_at)))
     });

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ring_state::{Problem, ProblemChange, State, Symptom};
-use ring_types::{NodeStatus, ProblemSource, SubjectKind, Timestamp};
+use ring_types::{ProblemSource, SubjectKind, Timestamp};
 
 use super::{Pace, alert, routes, workers};
 
@@ -96,8 +96,5 @@ impl Tracker {
 /// A silent node reports nothing about its disk or its runtimes, which is no recovery.
 fn is_unknown(state: &State, symptom: &Symptom) -> bool {
     let subject = &symptom.subject;
-    subject.kind == SubjectKind::Node
-        && state
-            .nodes()
-            .any(|node| node.name.as_str() == subject.name && matches!(node.status, NodeStatus::Unreachable | NodeStatus::Lost))
+    subject.kind == SubjectKind::Node && state.nodes().any(|node| node.name.as_str() == subject.name && node.status.is_down())
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ring_state::{Cause, Deployment, Instance, Phase, Problem, State, Subject, Symptom, TimelineEntry};
-use ring_types::{DeploymentStatus, Name, NodeId, NodeStatus, ProblemKind, TimelineKind, Timestamp, counted};
+use ring_types::{DeploymentStatus, Name, NodeId, ProblemKind, TimelineKind, Timestamp, counted};
 
 use super::{FAILURE_AGE, Pace};
 
@@ -228,11 +228,8 @@ fn failing_check(state: &State, version: &Deployment) -> Option<String> {
 }
 
 fn waits_for_node(state: &State, version: &Deployment) -> bool {
-    let is_down = |id: NodeId| {
-        state.node(id).is_some_and(|node| {
-            matches!(node.status, NodeStatus::Unreachable | NodeStatus::Lost) || node.outage(version.spec.runtime).is_some()
-        })
-    };
+    let is_down =
+        |id: NodeId| state.node(id).is_some_and(|node| node.status.is_down() || node.outage(version.spec.runtime).is_some());
     let homes = (0..version.desired_replicas()).filter_map(|slot| state.data_node(version, slot));
     let may_run = state.instances_of(version.id).filter(|instance| instance.uses_resources());
     may_run.map(|instance| instance.node).chain(homes).any(is_down)

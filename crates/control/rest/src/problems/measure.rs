@@ -32,7 +32,7 @@ pub(super) async fn control_nodes(app: &App, state: &State) -> Vec<Symptom> {
     let answers = app.store.member_versions().await;
     let format_of = |id| answers.iter().find(|answer| answer.id == id).and_then(|answer| answer.supported);
     // The problem of the node on the same host names the control node too.
-    let is_down = |node: &Node| matches!(node.status, NodeStatus::Unreachable | NodeStatus::Lost);
+    let is_down = |node: &Node| node.status.is_down();
     let is_covered = |id| state.nodes().any(|node| node.member == Some(id) && is_down(node));
     let symptom = |member: &Member| Symptom {
         is_covered: is_covered(member.id),

@@ -16,7 +16,7 @@ const MAX_NAMED: usize = 10;
 pub(super) fn symptoms(state: &State, now: Timestamp, pace: Pace) -> Vec<Symptom> {
     let mut found = Vec::new();
     for node in state.nodes() {
-        let is_down = matches!(node.status, NodeStatus::Unreachable | NodeStatus::Lost);
+        let is_down = node.status.is_down();
         // A drill has none of the real hosts.
         found.extend((is_down && state.drill().is_none()).then(|| down(state, node, now, pace)));
         found.extend(view::node_problems(state, node, true).into_iter().map(|problem| fault(state, node, problem)));

@@ -1,6 +1,6 @@
 //! Instances that an agent stops when its host loses contact, and the time at which they have certainly stopped.
 
-use ring_types::{InstanceState, NodeStatus, Span, Timestamp};
+use ring_types::{InstanceState, Span, Timestamp};
 
 use crate::{Instance, Node, State};
 
@@ -17,7 +17,7 @@ const MAX_PAUSE_SECONDS: usize = 3;
 impl Node {
     /// Time of the last heartbeat of an unreachable or lost node. None while the node is reachable.
     pub fn unreachable_since(&self) -> Option<Timestamp> {
-        let is_unreachable = matches!(self.status, NodeStatus::Unreachable | NodeStatus::Lost);
+        let is_unreachable = self.status.is_down();
         is_unreachable.then(|| self.silent_since.unwrap_or(self.status_since))
     }
 }

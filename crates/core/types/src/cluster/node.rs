@@ -28,6 +28,13 @@ pub enum NodeStatus {
 
 words!(NodeStatus { Joining = "joining", Ready = "ready", Unreachable = "unreachable", Lost = "lost" });
 
+impl NodeStatus {
+    /// The node has sent heartbeats, and they are missing now.
+    pub const fn is_down(self) -> bool {
+        matches!(self, Self::Unreachable | Self::Lost)
+    }
+}
+
 /// CPU and memory of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodeCapacity {
