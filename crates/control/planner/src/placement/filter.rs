@@ -67,8 +67,7 @@ impl Placer<'_> {
     }
 
     fn cordoned(&self, node: &Node, deployment: &Deployment) -> Option<RejectionReason> {
-        (!node.schedulable && !deployment.spec.every_node && !self.state.returns_after_transfer(deployment, self.slot, node))
-            .then_some(RejectionReason::Cordoned)
+        (!self.state.passes_cordon(deployment, self.slot, node)).then_some(RejectionReason::Cordoned)
     }
 
     /// Rejects a node with the highest number of instances of the deployment.

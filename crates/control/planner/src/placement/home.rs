@@ -107,7 +107,7 @@ impl<'a> Placer<'a> {
 
     /// A restart waits for a node with its files while a running instance would not be replaced either.
     fn files_home(&self, deployment: &Deployment) -> Option<Home> {
-        let node = self.files_node(deployment).filter(|node| node.schedulable && !node.is_excluded(&deployment.spec))?;
+        let node = self.files_node(deployment).filter(|node| node.drain.is_none() && !node.is_excluded(&deployment.spec))?;
         let outage = node.outage(deployment.spec.runtime);
         let is_lost = node.status == NodeStatus::Lost || outage.is_some_and(|outage| outage.lost);
         let may_return = !is_lost && (node.status == NodeStatus::Unreachable || outage.is_some());

@@ -231,3 +231,34 @@ fn a_failed_restart_returns_the_newest_files_to_the_old_record() {
     world.restart_or_rollback(world.db(), Command::RollbackDeployment).unwrap();
     assert_eq!(world.finish_restart().0, [second.id].into());
 }
+
+#[test]
+fn a_cordon_moves_no_restart_away_from_its_files() {
+    let causes: [fn(&mut World, InstanceId); 2] = [
+        |world, id| world.end(id, ExitOutcome::Code(1)),
+        |world, _| {
+            world.restart_or_rollback(world.db(), Command::RestartDeployment).unwrap();
+            world.resolve("sha256:1");
+        },
+    ];
+    for cause in causes {
+        let (mut world, first) = service(|_| ());
+        world.set_schedulable(first.node, false);
+        cause(&mut world, first.id);
+        assert_eq!(world.finish_restart().0, [first.id].into());
+        assert_eq!(world.slots()[&0].node, first.node);
+    }
+}
+
+#[test]
+fn a_cordon_keeps_updates_and_further_replicas_away() {
+    for (image, replicas, staying) in [(Some("next"), 1, 0), (None, 3, 1)] {
+        let (mut world, first) = service(|_| ());
+        world.set_schedulable(first.node, false);
+        let spec = Specification::clone(&world.deployment(first.deployment).spec);
+        world.change(Specification { image: image.map_or(spec.image.clone(), Into::into), replicas, ..spec }, false);
+        world.run_for(60);
+        let live = world.live(world.db());
+        assert_eq!((live.len(), live.iter().filter(|one| one.node == first.node).count()), (replicas as usize, staying));
+    }
+}

@@ -287,7 +287,7 @@ impl Tx<'_> {
         let capacity = node.info.capacity;
         let runtime = node.info.runtimes.iter().any(|r| r.kind == deployment.spec.runtime && r.problem.is_none());
         node.is_in_service()
-            && (node.schedulable || deployment.spec.every_node || self.state.returns_after_transfer(deployment, slot, node))
+            && self.state.passes_cordon(deployment, slot, node)
             && runtime
             && !self.state.has_broken_network(node, &deployment.spec)
             && used.cpu.0.saturating_add(cpu.0) <= capacity.cpu.0.max(used.cpu.0)

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use ring_types::{DeploymentId, ExitOutcome, Goal, InstanceState};
 
-use crate::{Deployment, Instance, State};
+use crate::{Deployment, Instance, Node, State};
 
 impl Deployment {
     /// The records with the same owner pass their files on to each other.
@@ -39,6 +39,12 @@ impl State {
         let mut sources: Vec<_> = all.filter(|one| (!one.state.is_live() || is_awaited(one)) && self.holds_files(one)).collect();
         sources.sort_by_key(|one| Reverse(age(one)));
         sources
+    }
+
+    /// Whether a slot may restart on a cordoned node. A cordon only keeps new work away, and a move would discard the files.
+    pub(crate) fn returns_to_files(&self, worker: &Deployment, slot: u32, node: &Node) -> bool {
+        let last = self.file_sources(worker, slot).into_iter().find(|source| source.started_at.is_some());
+        node.drain.is_none() && last.is_some_and(|last| last.node == node.id)
     }
 
     /// The slots whose instances a slot of this version replaces. The replacement in a drain has the slot above the replicas, and a

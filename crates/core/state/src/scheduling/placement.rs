@@ -2,7 +2,17 @@
 
 use ring_types::{Constraint, DeploymentId, Specification};
 
-use crate::Node;
+use crate::{Deployment, Node, State};
+
+impl State {
+    /// Whether a node has no cordon, or takes this slot in spite of it.
+    pub fn passes_cordon(&self, deployment: &Deployment, slot: u32, node: &Node) -> bool {
+        node.schedulable
+            || deployment.spec.every_node
+            || self.returns_after_transfer(deployment, slot, node)
+            || self.returns_to_files(deployment, slot, node)
+    }
+}
 
 impl Node {
     /// Labels from the API override those from the configuration of the agent.
