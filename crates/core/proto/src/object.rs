@@ -20,8 +20,8 @@ message! {
         id, spec, created_at, updated_at, status, reason, message, conditions, restart_count, start_failures, parent, replaces,
         deleting, exit, image_digest, placement_failure, rollout, previous, released, scale, registry_password, version,
         schedule, run, order, completed_before, virtual_ip, routed_since, stopped, failed_starts, anonymous_volumes,
-        volume_origin, restarted_digest, exact_image, untested, skipped, host_suffixes, data_paths, files_origin, stopped_slots
-        ; membership; verdict
+        volume_origin, restarted_digest, exact_image, untested, skipped, host_suffixes, data_paths, files_origin, stopped_slots,
+        follows_dependency; membership; verdict
     }
     Verdict => Verdict { phase, cause, proven, deadline, round }
     SkippedVersion => SkippedVersion { spec, volume_origin }

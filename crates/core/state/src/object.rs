@@ -144,6 +144,8 @@ pub struct Deployment {
     pub volume_origin: Option<DeploymentId>,
     /// The earlier version whose files outside of volumes this restart keeps.
     pub files_origin: Option<DeploymentId>,
+    /// This record is only a restart for a new version of a dependency.
+    pub follows_dependency: bool,
     /// The image digest of the version that this one restarts, until an instance reports its own.
     pub restarted_digest: Option<String>,
     /// An image without a registry digest is pinned by its id. False for migrated deployments, whose hosts can have different

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_state::{Action, ApplyDeployment, Command, EventKind, EventLevel, InstanceReport, ReplaceDeployment};
+use ring_state::{Action, ApplyDeployment, Command, EventKind, EventLevel, InstanceReport, ReplaceDeployment, Reply};
 use ring_types::{
     DependencySpec, DeploymentStatus, Epoch, ExitOutcome, InstanceState, NodeId, Prerequisite, PullPolicy, Specification,
 };
@@ -146,6 +146,33 @@ fn a_restart_after_the_jobs_gives_all_their_workers_the_new_build() {
     run_job(&mut world, job, "sha256:b", 0);
     for worker in [web, queue] {
         assert_eq!(start(&mut world, worker, node_id(2), "sha256:c", false), "sha256:b");
+    }
+}
+
+#[test]
+fn a_restart_after_the_jobs_is_refused_if_no_node_would_ask_for_a_new_build() {
+    let cases = [
+        (PullPolicy::IfNotPresent, false, true),
+        (PullPolicy::IfNotPresent, true, false),
+        (PullPolicy::Never, false, false),
+        (PullPolicy::Always, false, false),
+    ];
+    for (policy, is_built_on_host, is_refused) in cases {
+        let mut job = migration();
+        job.config.image_pull_policy = policy;
+        let mut world = applied(vec![job, web()]);
+        start(&mut world, JOB, node_id(1), "sha256:a", is_built_on_host);
+        world.report(node_id(1), JOB, InstanceState::Exited, Some(ExitOutcome::Code(0)));
+        let (deployment, status) = (deployment_id(JOB), DeploymentStatus::Completed);
+        let (reason, message, conditions, exit, verdict) = Default::default();
+        world.plan(vec![Action::SetStatus { deployment, status, reason, message, conditions, exit, verdict }]);
+        start(&mut world, WEB, node_id(1), "sha256:a", is_built_on_host);
+
+        let request = ReplaceDeployment { id: deployment_id(WEB), successor: deployment_id(3), rollout_deadline: None };
+        let reply = world.run(Command::RestartAfterJobs(request));
+        let names_policy = matches!(&reply, Reply::Refused(refusal) if refusal.to_string().contains("pull_policy: always"));
+        assert_eq!(names_policy, is_refused, "{policy:?}: {reply:?}");
+        assert_eq!(world.state.deployments().count(), if is_refused { 2 } else { 4 });
     }
 }
 

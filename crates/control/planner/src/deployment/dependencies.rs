@@ -81,7 +81,8 @@ pub(crate) fn delayed_until(state: &State, deployment: &Deployment, now: Timesta
                 }
                 Kind::Worker if waits && found.is_rolling_out() && awaits(next, found, Prerequisite::Deployed) => Some(now),
                 Kind::Worker => {
-                    state.events(found.id).rfind(|event| event.kind == EventKind::RolloutCompleted).map(|event| event.at)
+                    let ends_update = |kind| matches!(kind, EventKind::RolloutCompleted | EventKind::RolloutFailed);
+                    state.events(found.id).rfind(|event| ends_update(event.kind)).map(|event| event.at)
                 }
                 Kind::Job if found.is_finished_job() => Some(found.updated_at),
                 Kind::Job if waits && has_started() => Some(now),

@@ -4,7 +4,7 @@ use axum::extract::State as Shared;
 use ring_api::model::{Applied, ApplyOutcome, ApplyReply, WarningKind};
 use ring_api::query;
 use ring_state::{Command, DeploymentOutcome, ReplaceDeployment, Reply, State};
-use ring_types::{DeploymentId, Kind, PullPolicy, RuntimeKind};
+use ring_types::{DeploymentId, Kind, RuntimeKind};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -67,8 +67,7 @@ fn kept_build(state: &State, id: DeploymentId) -> Option<String> {
     let command = format!("ring deployment restart {}/{} --rerun", new.spec.namespace, new.spec.name);
     let next_step = if new.spec.kind == Kind::Worker { command } else { "ring apply --rerun".to_owned() };
     let name = &job.spec.name;
-    // Otherwise its node would not ask the registry.
-    let is_cached = job.spec.config.image_pull_policy != PullPolicy::Always && job.spec.stored_image().is_none();
+    let is_cached = state.keeps_cached_image(job);
     let next_step =
         if is_cached { format!("give '{name}' the pull policy always, and apply") } else { format!("use `{next_step}`") };
     Some(format!("it keeps the build with which '{name}' has run; for the present image of the tag, {next_step}"))

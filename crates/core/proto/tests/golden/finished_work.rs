@@ -30,7 +30,7 @@ fn release() -> Row {
 
 #[test]
 fn the_fields_of_restarts_and_listeners_keep_their_bytes() {
-    let restart = Deployment { files_origin: Some(object::deployment().id), ..object::deployment() };
+    let restart = Deployment { files_origin: Some(object::deployment().id), follows_dependency: true, ..object::deployment() };
     let mut repeated = object::deployment();
     repeated.membership.earlier_data = vec![VOLUME];
     let awaited = Instance { listener: Some(Listener::Awaited), ..object::instance() };

@@ -263,6 +263,7 @@ pub(crate) fn deployment() -> Deployment {
         anonymous_volumes: Vec::new(),
         volume_origin: None,
         files_origin: None,
+        follows_dependency: false,
         stopped_slots: Vec::new(),
         restarted_digest: None,
         exact_image: false,

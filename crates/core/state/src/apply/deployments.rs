@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_types::{Condition, DeploymentId, DeploymentStatus, Kind, Name, Span, Specification};
+use ring_types::{Condition, DeploymentId, DeploymentStatus, Kind, Name, Span, Specification, Timestamp};
 
 use super::amend::differs_only_in_place;
 use super::update::order::apply_order;
@@ -50,6 +50,13 @@ pub(super) struct RolloutOptions {
     /// Longest time between two ready instances.
     deadline: Span,
     strategy: Strategy,
+}
+
+impl RolloutOptions {
+    const fn begin(self, at: Timestamp) -> Rollout {
+        let Self { deadline, strategy } = self;
+        Rollout { phase: RolloutPhase::Progressing, deadline, progress_at: at, ready: 0, strategy, canary: None }
+    }
 }
 
 impl Tx<'_> {
@@ -311,10 +318,7 @@ impl Tx<'_> {
         let (before, replaces, rollout) = match *follows {
             Predecessor::Deleting(deleting) => (None, deleting, None),
             Predecessor::Replaced(old) => (Some(old), Some(old.id), None),
-            Predecessor::RollingUpdate(parent, RolloutOptions { deadline, strategy }) => {
-                let (phase, progress_at) = (RolloutPhase::Progressing, self.at);
-                (Some(parent), None, Some(Rollout { phase, deadline, progress_at, ready: 0, strategy, canary: None }))
-            }
+            Predecessor::RollingUpdate(parent, options) => (Some(parent), None, Some(options.begin(self.at))),
         };
         let History { previous, restarted_digest, skipped, untested } = history(before, request);
         let (volume_origin, anonymous_volumes) = match before {
@@ -359,6 +363,7 @@ impl Tx<'_> {
             anonymous_volumes,
             volume_origin,
             files_origin: None,
+            follows_dependency: false,
             stopped_slots: Vec::new(),
             restarted_digest,
             exact_image: true,

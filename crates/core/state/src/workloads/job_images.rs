@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use ring_types::Kind;
 use ring_types::image::without_tag;
+use ring_types::{Kind, PullPolicy};
 
 use super::dependencies::Dependency;
 use crate::{Deployment, State};
@@ -14,6 +14,13 @@ impl State {
     /// for which the others have not run.
     pub fn job_to_follow<'s>(&'s self, deployment: &'s Deployment) -> Option<&'s Deployment> {
         self.deciding_job(deployment).map(|job| job.version)
+    }
+
+    /// Whether a node would take its cached image for a new run, although a registry can have moved the tag.
+    pub fn keeps_cached_image(&self, job: &Deployment) -> bool {
+        let is_from_host = self.instances_of(job.id).any(|instance| instance.local_image);
+        let is_pulled = job.spec.stored_image().is_none() && !names_digest(job) && !is_from_host;
+        is_pulled && job.spec.config.image_pull_policy == PullPolicy::IfNotPresent
     }
 
     fn deciding_job<'s>(&'s self, deployment: &'s Deployment) -> Option<Dependency<'s>> {

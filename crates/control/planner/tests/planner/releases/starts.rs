@@ -1,5 +1,6 @@
 //! Tests that `depends_on` holds for each start that a user causes, and that a shared volume goes to a node for all.
 
+use ring_types::UpdateOrder::{StartFirst, StopFirst};
 use ring_types::{DeploymentStatus, VolumeId};
 
 use super::*;
@@ -107,6 +108,48 @@ fn with_restart_a_worker_follows_each_new_version_of_its_dependency() {
         world.create(project("1", restart)[0].clone());
         assert_eq!(current(&world, "web"), second, "an unchanged apply restarts nothing");
     }
+}
+
+/// `front` restarts with `web`, which restarts with `db`.
+fn chain(database: Specification) -> [Specification; 3] {
+    let mut front = after("web", Prerequisite::Running, gated("front", 1, "1"));
+    front.depends_on[0].restart = true;
+    [front, project("1", true)[0].clone(), database]
+}
+
+fn dependent_instances(world: &World) -> [Vec<InstanceId>; 2] {
+    ["web", "front"].map(|label| world.live(current(world, label)).iter().map(|one| one.id).collect())
+}
+
+#[test]
+fn a_failed_update_restarts_the_dependents_only_if_it_has_stopped_an_instance() {
+    for (on_failure, order) in [(Keep, StartFirst), (Rollback, StartFirst), (Keep, StopFirst), (Rollback, StopFirst)] {
+        let update = Some(UpdatePolicy { order, ..UpdatePolicy::default() });
+        let database = |version| Specification { update, ..gated("db", 2, version) };
+        let mut world = cluster();
+        release(&mut world, on_failure, &chain(database("1")));
+        run(&mut world, 120);
+        let before = dependent_instances(&world);
+        release(&mut world, on_failure, &chain(database(BAD)));
+        run(&mut world, 900);
+        let expected = if on_failure == Keep { vec![Succeeded, Failed] } else { vec![Succeeded, Failed, Succeeded] };
+        assert_eq!(statuses(&world), expected);
+        let after = dependent_instances(&world);
+        assert!(after.iter().all(|instances| instances.len() == 1));
+        assert_eq!([after[0] != before[0], after[1] != before[1]], [order == StopFirst; 2], "{on_failure:?}, {order:?}");
+    }
+}
+
+#[test]
+fn a_cancelled_update_restarts_no_dependent() {
+    let mut world = cluster();
+    release(&mut world, Keep, &chain(gated("db", 2, "1")));
+    run(&mut world, 10);
+    let before = dependent_instances(&world);
+    world.create(gated("db", 2, BAD));
+    world.restart_or_rollback(current(&world, "db"), Command::RollbackDeployment).unwrap();
+    run(&mut world, 60);
+    assert_eq!(dependent_instances(&world), before);
 }
 
 #[test]

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::slice::from_ref;
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, Kind, Name, Span};
+use ring_types::{DeploymentId, Goal, Kind, Name, Span};
 
 use super::strategy::Pace;
 use crate::apply::deployments::ApplyOptions;
 use crate::apply::{CommandResult, Tx};
+use crate::commands::refusal::{name_of, reason};
 use crate::state::uuid_from;
-use crate::{ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, Release, ReplaceDeployment, Reply};
+use crate::{ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, Instance, Release, ReplaceDeployment, Reply};
 
 impl Tx<'_> {
     pub(in crate::apply) fn restart_with_dependents(&mut self, request: &ReplaceDeployment) -> CommandResult {
@@ -25,6 +26,9 @@ impl Tx<'_> {
     pub(in crate::apply) fn restart_after_jobs(&mut self, request: &ReplaceDeployment) -> CommandResult {
         let worker = self.find_replaceable(request)?;
         let jobs = self.state.jobs_with_tag_of(&worker).into_iter().map(|job| job.version).filter(|job| job.is_finished_work());
+        if let Some(job) = jobs.clone().find(|job| self.state.keeps_cached_image(job)) {
+            return Err(reason!(RerunKeepsBuild, job = name_of(&job.spec)));
+        }
         let jobs: Vec<_> = jobs.map(|job| (job.id, job.spec.name.to_string())).collect();
         let mut reply = self.restart_with_dependents(request)?;
         let mut workers = vec![request.successor];
@@ -120,7 +124,39 @@ impl Tx<'_> {
         if let Some(digest) = &current.image_digest {
             self.pin_digest(request.successor, digest);
         }
+        // The copy of a running update has a reason of its own.
+        if let Some(new) = self.state.deployment(request.successor).filter(|_| !current.is_rolling_out()).cloned() {
+            self.edit_deployment(&new, |d| d.follows_dependency = true);
+        }
         Ok(Reply::Deployments(vec![outcome]))
+    }
+
+    /// Withdraws the restarts that wait for an update of `kept`, after that update has ended without stopping an instance.
+    pub(super) fn withdraw_needless_restarts(&mut self, kept: &Deployment) {
+        for id in self.state.dependents_of(&kept.spec.namespace, &kept.spec.name).collect::<Vec<_>>() {
+            let Some(restart) = self.state.deployment(id).filter(|one| self.is_needless_restart(one)).cloned() else { continue };
+            let Some(parent) = self.state.parent_of(&restart).cloned() else { continue };
+            self.mark_deleting(&restart, &format!("its dependency '{}' keeps its instances", kept.spec.name));
+            // A release would take the deletion for the decision of a user.
+            self.edit_members_with(&restart, |_, member| member.deployment = Some(parent.id));
+            self.reopen_verdict(parent.id);
+            self.withdraw_needless_restarts(&parent);
+        }
+    }
+
+    /// Whether a restart has not begun, and each dependency with `restart` still has the instances from before it.
+    fn is_needless_restart(&self, restart: &Deployment) -> bool {
+        let is_undisturbed = |dependency: &Arc<Deployment>| {
+            let is_older =
+                |one: &&Arc<Instance>| one.goal == Goal::Run && one.state.is_live() && one.created_at < restart.created_at;
+            let kept = self.state.instances_of(dependency.id).filter(is_older).count();
+            let has_instances = dependency.is_finished_work() || kept >= dependency.desired_replicas() as usize;
+            dependency.created_at < restart.created_at && !dependency.is_rolling_out() && has_instances
+        };
+        let named = |name: &str| self.state.deployment_named(&restart.spec.namespace, &Name::new(name).ok()?);
+        let mut causes = restart.spec.depends_on.iter().filter(|one| one.restart);
+        let waits = restart.follows_dependency && restart.is_rolling_out() && !restart.released;
+        waits && causes.all(|one| named(&one.deployment).is_some_and(is_undisturbed))
     }
 
     /// Restarts the other workers that have `restart` for one of the new versions, and then their dependents.

@@ -162,6 +162,7 @@ impl Tx<'_> {
             self.scale(parent, replicas);
         }
         self.reopen_verdict(parent.id);
+        self.withdraw_needless_restarts(parent);
         DeploymentOutcome { id: parent.id, outcome: DeploymentChange::Restored(child.id) }
     }
 
@@ -266,6 +267,7 @@ impl Tx<'_> {
         self.event(child.id, EventLevel::Error, EventKind::RolloutFailed, EventSubject::NONE, message.to_owned());
         let text = format!("the update to {} failed: {message}", child.id);
         self.event(parent.id, EventLevel::Error, EventKind::RolloutFailed, EventSubject::NONE, text);
+        self.withdraw_needless_restarts(parent);
     }
 
     /// Whether an old instance may stop during a rolling update. Enough others must be able to receive requests. The plan can be

@@ -188,6 +188,10 @@ reasons! {
     517 BuildWithoutJob { deployment, job } Invalid
         "deployment '{deployment}' would get a build with which its dependency '{job}' has not run; apply both together, or \
          the dependency first";
+    518 RerunKeepsBuild { job } Invalid
+        "job '{job}' would repeat its present build, because its node does not pull an image that it has; for a new build, set \
+         `pull_policy: always` in a Compose file or `image_pull_policy: Always` in a manifest, and apply that first; to repeat \
+         this build, run `ring deployment rerun {job}`";
 
     // Canaries.
     536 CanaryCannotOverlap { deployment } Invalid
