@@ -5,11 +5,11 @@ use std::sync::Arc;
 use crate::common::{World, deployment_id, instance_id, job, node_id, worker};
 use proptest::prelude::*;
 use ring_state::{
-    Action, AuditContext, AuditedCommand, Command, Delivery, DeliveryResult, HookCommand, HookEvent, HookObject, NewWebhook,
-    RefusalCode, Reply, RolloutPhase, Row, State, limits,
+    Action, AuditContext, AuditedCommand, Command, Delivery, DeliveryResult, HookCommand, HookEvent, HookObject, IngressCommand,
+    NewWebhook, NodeUpdate, RefusalCode, Reply, RolloutPhase, Row, State, limits,
 };
 use ring_types::{
-    DeploymentStatus, EventFilter, ExitOutcome, FailingCheck, Health, InstanceState, KeyId, MemberId, Reason, Timestamp,
+    DeploymentStatus, EventFilter, ExitOutcome, FailingCheck, Health, InstanceState, KeyId, MemberId, Reason, Span, Timestamp,
     WebhookId,
 };
 use uuid::Uuid;
@@ -81,6 +81,23 @@ fn status(world: &mut World, n: u128, status: DeploymentStatus) {
         exit: None,
     };
     assert_eq!(world.plan(vec![action]), 0);
+}
+
+#[test]
+fn an_event_names_the_ingress_nodes_that_work() {
+    let mut world = World::new();
+    let [first, second, other] = [1, 2, 3].map(|number| world.node(number));
+    hook(&mut world, 1, &["cluster.ingress_changed"]);
+    for node in [first, second] {
+        world.run(Command::Ingress(IngressCommand::SetRole { node, enabled: true }));
+    }
+    world.lose_node(other, 1);
+    world.lose_node(first, 1);
+    world.register(first, 2);
+    world.run(Command::UpdateNode(NodeUpdate { drain: Some(Span::seconds(30)), shutdown: true, ..NodeUpdate::new(second) }));
+    // These nodes have no addresses.
+    let lists: Vec<_> = deliveries(&world.state, 1).iter().map(|delivery| delivery.event.after.clone().unwrap()).collect();
+    assert_eq!(lists, ["n1=", "n1= n2=", "n2=", "n1= n2=", "n1="]);
 }
 
 #[test]

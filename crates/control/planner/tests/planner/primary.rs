@@ -82,6 +82,26 @@ fn an_update_stops_the_primary_last_and_a_broken_one_never() {
 }
 
 #[test]
+fn a_drain_moves_the_primary_last() {
+    for slot in 0..3 {
+        let mut world = World::running(Specification { volumes: Vec::new(), ..database("v1") }, 1);
+        world.report_role(slot, true);
+        let primary = world.slots()[&slot].clone();
+        world.node("other", 4000, 8000, &[]);
+        world.drain_within(primary.node, 600);
+        let left = |world: &World| {
+            let running = world.state.instances_on(primary.node).filter(|one| one.goal == ring_types::Goal::Run);
+            running.map(|one| one.id).collect::<Vec<_>>()
+        };
+        for _ in 0..120 {
+            world.run_for(1);
+            assert!(left(&world).is_empty() || left(&world).contains(&primary.id), "slot {slot}");
+        }
+        assert!(left(&world).is_empty());
+    }
+}
+
+#[test]
 fn a_stopped_slot_stays_stopped_through_an_apply_and_the_return_of_its_node() {
     let mut world = World::running(database("v1"), 3);
     let (id, node) = (world.db(), world.slots()[&0].node);
