@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use ring_testkit::flags::Role;
+use ring_testkit::cluster::PASSWORD;
+use ring_testkit::flags::{self, Role};
 use ring_testkit::old_copy::{OldCopy, problem, recover};
 use ring_testkit::work::{Gate, IN_TIME, NAMESPACE, Runtime, job, worker};
 use ring_testkit::{Cluster, RingNode, wait};
@@ -153,6 +154,41 @@ fn a_single_host_notices_an_old_data_directory_beside_newer_instances() {
     wait::eventually(IN_TIME, "the halt", || problem(&cluster, "cluster_behind")).unwrap();
     recover(&cluster, 0).unwrap();
     deploy(&cluster, &dir.path().join("data"), "v1");
+}
+
+#[test]
+fn a_recovery_returns_no_access_that_was_revoked_after_the_copy() {
+    let cluster = Cluster::loopback(1, 2).unwrap();
+    let (control, removed) = (cluster.control(0), cluster.agent(1));
+    let token = cluster.ring("token create leaked --scope deployments:read").unwrap();
+    let join_token = cluster.join_token(Role::Agent).unwrap();
+    let id = cluster.status_of(0).unwrap()["id"].as_str().unwrap().to_owned();
+    let copy = OldCopy::take(control, "store").unwrap();
+    cluster.ring("token revoke leaked --yes").unwrap();
+    removed.kill9().unwrap();
+    cluster.ring(&format!("node remove {}", removed.name())).unwrap();
+    // The other agent gets its mark with this assignment.
+    cluster.wait_status(&cluster.apply_one(job("later", Runtime::Process, "true")).unwrap(), "completed").unwrap();
+
+    copy.restore().and_then(|()| control.start()).unwrap();
+    wait::eventually(IN_TIME, "the halt", || problem(&cluster, "cluster_behind")).unwrap();
+    let password = control.cli().ok(["cluster", "recover", "--yes-i-know", &id]).unwrap();
+    let log_in = |password: &str| flags::login_request(control, password).send();
+    let reply =
+        wait::eventually(IN_TIME, "the new password", || Ok(Some(log_in(password.trim())?).filter(|one| one.status == 200)));
+    let admin = cluster.cli().clone().env("RING_TOKEN", flags::token_in(&reply.unwrap().json().unwrap()).unwrap());
+
+    assert_eq!(log_in(PASSWORD).unwrap().status, 401);
+    for old in [token.trim(), cluster.token()] {
+        assert_eq!(cluster.cli().clone().env("RING_TOKEN", old).line("ps").unwrap().code, Some(2));
+    }
+    let nodes = admin.ok(["node", "list"]).unwrap();
+    assert!(nodes.contains(cluster.agent(0).name()) && !nodes.contains(removed.name()), "{nodes}");
+    removed.start().unwrap();
+    assert_eq!(removed.wait_exit(IN_TIME).unwrap().code(), Some(6));
+    let stranger = super::cloned_hosts::empty_host(control, Role::Agent, 7);
+    stranger.join(&[control.cluster_address()], &join_token).unwrap();
+    stranger.wait_log("revoked", IN_TIME).unwrap();
 }
 
 /// The first control node has the namespaces `early`, which the others have lost.

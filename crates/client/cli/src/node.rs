@@ -293,6 +293,9 @@ pub struct ClusterRecover {
     /// Confirm with the id of the cluster instead of a prompt
     #[arg(long, value_name = "CLUSTER-ID", conflicts_with = "dry_run")]
     pub yes_i_know: Option<String>,
+    /// After an old copy, keep its passwords, tokens and trust rules; use it only if you have revoked none since the copy
+    #[arg(long)]
+    pub keep_access: bool,
     /// Data directory of this control node [env: RING_DATA_DIR]
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,

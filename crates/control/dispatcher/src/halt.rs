@@ -16,9 +16,9 @@ pub(super) async fn check_marks(store: &Store, node: NodeId, marks: &[Vec<u8>]) 
         match store.check_mark(mark).await.map_err(|error| SessionEnd::goodbye(error.to_string()))? {
             MarkCheck::Fits => {}
             MarkCheck::TooOld => is_checked = false,
-            MarkCheck::Lost { at, generation } => {
+            MarkCheck::Lost { at, generation, removed_nodes } => {
                 let node = store.local_state().node(node).map_or_else(|| node.to_string(), |known| known.name.to_string());
-                halt(store, Halt { node, seen_at: at, generation }).await?;
+                halt(store, Halt { node, seen_at: at, generation, removed_nodes }).await?;
             }
         }
     }
@@ -26,7 +26,9 @@ pub(super) async fn check_marks(store: &Store, node: NodeId, marks: &[Vec<u8>]) 
 }
 
 async fn halt(store: &Store, halt: Halt) -> Result<(), SessionEnd> {
-    if store.local_state().halt().is_some_and(|known| !halt.is_later_than(known)) {
+    let state = store.local_state();
+    let removes_node = halt.removed_nodes.iter().any(|id| state.node(*id).is_some());
+    if !removes_node && state.halt().is_some_and(|known| !halt.is_later_than(known)) {
         return Ok(());
     }
     tracing::error!(

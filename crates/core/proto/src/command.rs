@@ -33,7 +33,9 @@ message! {
     NewCa => NewCa { certificate, key_sealed }
     CaConfirm => CaConfirm { rotation, phase, members, nodes }
     CaStep => CaStep { rotation, phase, force }
-    NewIncarnation => NewGeneration { generation, member, name, address, api_address, hosts_lost, drill, keeps_members }
+    NewIncarnation => NewGeneration {
+        generation, member, name, address, api_address, hosts_lost, drill, keeps_members, revokes_access
+    }
     NewDataKey => NewDataKey { id, sealed }
     Rekey => Reseal { key, values }
     RekeyedValue => Resealed { value, sealed }

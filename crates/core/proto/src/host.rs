@@ -9,7 +9,7 @@ message! {
     HostFingerprint => HostFingerprint { machine, boot, directory }
     NodeHost => NodeHost { key, fingerprint, ledger_since, copy }
     RejectedCopy => RejectedCopy { address, at }
-    Halt => Halt { node, seen_at, generation }
+    Halt => Halt { node, seen_at, generation, removed_nodes }
     AgentRun => AgentRun { id, closed }
     Registration => Registration { node, run, info, key, fingerprint, earlier_runs }
     ReplaceNode => ReplaceNode { token, node, name, key, member, labels }

@@ -9,7 +9,8 @@ use ring_cli::{
     ClusterRecover, Exit, NodeSettings, SnapshotInspect, SnapshotList, SnapshotReport, SnapshotRestore, StoredSnapshot,
 };
 use ring_server::node::{
-    BackupSummary, NodeError, Recovery, RecoveryPlan, RestoreOptions, RestoreResult, inspect_backup, restore as restore_cluster,
+    BackupSummary, NodeError, Recovered, Recovery, RecoveryPlan, RestoreOptions, RestoreResult, inspect_backup,
+    restore as restore_cluster,
 };
 use ring_server::pki::{HostFiles, SecretKey};
 use ring_types::Timestamp;
@@ -215,7 +216,7 @@ fn recover_cluster(settings: &NodeSettings, args: &ClusterRecover) -> Result<(),
     let recovery =
         Recovery::open(&settings.paths.data_dir, &node_settings(settings).map_err(plain)?).map_err(|error| failure(&error))?;
     let plan = recovery.plan();
-    for line in plan_lines(&plan) {
+    for line in plan_lines(&plan, args.keep_access) {
         if args.dry_run {
             print_data(&line).map_err(|error| (error.to_string(), None))?;
         } else {
@@ -229,11 +230,16 @@ fn recover_cluster(settings: &NodeSettings, args: &ClusterRecover) -> Result<(),
         let hint = "use the id of the cluster as shown above";
         return Err(("that is not the id of this cluster: nothing was changed".to_owned(), Some(hint)));
     }
-    let generation = recovery.run().map_err(|error| failure(&error))?;
+    let Recovered { generation, login } = recovery.run(args.keep_access).map_err(|error| failure(&error))?;
     if plan.halt.is_some() {
         let start = if plan.is_running { "" } else { "start ring on this host, and " };
         print_note(&format!("The cluster continues with generation {generation}. Next step: {start}apply your current files."));
         print_note("Backups are suspended until `ring backup target resume NAME`.");
+        if let Some((user, password)) = login {
+            print_note("Give the others new passwords with `ring user update`, and create tokens and trust rules again.");
+            print_note(&format!("First run `ring login` as '{user}', with this password. It is shown only once:"));
+            print_data(&password).map_err(|error| (error.to_string(), Some("run `ring user reset-password`")))?;
+        }
         return Ok(());
     }
     print_note(&format!(
@@ -243,7 +249,7 @@ fn recover_cluster(settings: &NodeSettings, args: &ClusterRecover) -> Result<(),
     Ok(())
 }
 
-fn plan_lines(plan: &RecoveryPlan) -> Vec<String> {
+fn plan_lines(plan: &RecoveryPlan, keeps_access: bool) -> Vec<String> {
     let (id, name) = &plan.member;
     let mut lines = vec![format!("Cluster {}, generation {}.", plan.cluster, plan.generation)];
     if let Some(halt) = &plan.halt {
@@ -256,8 +262,14 @@ fn plan_lines(plan: &RecoveryPlan) -> Vec<String> {
         lines.push("Nodes that have joined since stop their instances, and have to join again.".to_owned());
         lines.push("Jobs that were waiting at the time of the copy run, even if they have run since.".to_owned());
         lines.push("The next apply repeats each job that is newer than the copy, such as a migration.".to_owned());
-        lines.push(format!("These have access with their old passwords, even if removed since: {}.", plan.admitted.join(", ")));
-        lines.push("Revoke such tokens and delete such users before you continue, and remove such nodes afterwards.".to_owned());
+        let admitted = plan.admitted.join(", ");
+        if keeps_access {
+            lines.push(format!("These have access as at the time of the copy, even if you have revoked it since: {admitted}."));
+        } else {
+            lines
+                .push(format!("The copy does not know what you have revoked since, so all these lose their access: {admitted}."));
+            lines.push("You get a new password. If you have revoked nothing, --keep-access keeps all logins.".to_owned());
+        }
     } else {
         lines.push(format!("Control node {id} ({name}) becomes its only control node."));
         lines.push(format!("Its last log entry: index {}, term {}, {}. Later changes are lost.", plan.index, plan.term, plan.at));

@@ -59,11 +59,11 @@ pub fn problem(cluster: &Cluster, kind: &str) -> Result<Option<Value>> {
     Ok(status.as_array().context("no list of problems")?.iter().find(|one| one["kind"] == kind).cloned())
 }
 
-/// Runs `ring cluster recover` beside a control node that runs, and waits until the cluster answers again.
+/// Runs `ring cluster recover` beside a control node that runs, and waits until the cluster answers again. All tokens stay.
 pub fn recover(cluster: &Cluster, control: usize) -> Result<()> {
     let before = wait::eventually(IN_TIME, "the control node", || cluster.status_of(control).map(Some))?;
     let id = before["id"].as_str().context("the cluster has no id")?;
-    let run = || cluster.control(control).cli().run(["cluster", "recover", "--yes-i-know", id]);
+    let run = || cluster.control(control).cli().run(["cluster", "recover", "--keep-access", "--yes-i-know", id]);
     run()?.ok()?;
     // The control node has not opened its store again, and must not count as stopped.
     let repeated = run()?;

@@ -162,6 +162,7 @@ fn a_restored_cluster_writes_to_no_target_and_deletes_no_copy() {
             hosts_lost: false,
             drill: false,
             keeps_members: false,
+            revokes_access: false,
         }))
         .unwrap();
     assert_eq!((world.transfer(id).phase, world.transfer(id).has_leftovers), (Failed, false));

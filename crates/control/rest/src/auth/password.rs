@@ -30,7 +30,7 @@ impl Passwords {
     /// Verifies a password. Without a hash, for an unknown user, a dummy hash is verified. So the response time does not reveal
     /// whether a user exists.
     pub(crate) async fn verify(&self, hash: Option<String>, password: String) -> Result<bool> {
-        let dummy_hash = self.dummy_hash.clone();
+        let (hash, dummy_hash) = (hash.filter(|hash| !hash.is_empty()), self.dummy_hash.clone());
         self.run(move || {
             let known = hash.is_some();
             let hash = hash_to_verify(hash, &dummy_hash);

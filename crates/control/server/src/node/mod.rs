@@ -41,7 +41,7 @@ pub use init::{InitOptions, init, init_stopped};
 pub use join::{FormerNode, JoinOptions, JoinResult, join};
 pub use leadership::release_leadership;
 pub use password_reset::reset_password;
-pub use recovery::{Recovery, RecoveryPlan};
+pub use recovery::{Recovered, Recovery, RecoveryPlan};
 pub use restore::{RestoreOptions, RestoreResult, restore, restore_images};
 pub use ring_ca::pki::host_name;
 pub use ring_controller::{ControllerOptions, DeliveryOptions};

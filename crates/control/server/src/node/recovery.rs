@@ -6,13 +6,16 @@ use std::time::{Duration, Instant};
 
 use ring_ca::pki::{HostFiles, HostRecord, MemberRecord};
 use ring_dispatcher::current_members;
-use ring_state::{Halt, Member, MemberState, NewIncarnation};
+use ring_rest::hash_password;
+use ring_state::{Command, Halt, Member, MemberState, NewIncarnation, Role, State, UserUpdate};
 use ring_store::{OfflineStore, StoreError, wall_clock};
 use ring_types::{ClusterId, ClusterIncarnation, MemberId, Name, Timestamp};
+use zeroize::Zeroizing;
 
 use super::NodeError;
 use super::copy_check::{node_replacement, record_start};
 use super::host::store_dir;
+use super::init::generate_password;
 use super::restart::{Presence, RecoveryLock};
 use super::restore::{audited, incarnation};
 
@@ -45,12 +48,19 @@ pub struct RecoveryPlan {
     pub at: Timestamp,
     /// Why the cluster has halted.
     pub halt: Option<Halt>,
-    /// The users, API tokens and nodes that the state admits, each as its kind and its name.
+    /// The users, API tokens and trust rules that the state admits, each as its kind and its name.
     pub admitted: Vec<String>,
     /// The control node runs, and continues by itself.
     pub is_running: bool,
     /// The control nodes that the cluster loses: id, name and cluster address.
     pub lost_members: Vec<(MemberId, String, String)>,
+}
+
+/// The result of a recovery.
+pub struct Recovered {
+    pub generation: ClusterIncarnation,
+    /// An administrator and the new password, if the recovery has revoked all access.
+    pub login: Option<(Name, Zeroizing<String>)>,
 }
 
 impl Recovery {
@@ -107,9 +117,9 @@ impl Recovery {
         let state = &self.store.state;
         let users = state.users().map(|user| format!("user {}", user.username));
         let tokens = state.tokens().filter(|token| !token.name.is_empty()).map(|token| format!("token {}", token.name));
-        let nodes = state.nodes().map(|node| format!("node {}", node.name));
+        let rules = state.trust_rules().map(|rule| format!("trust rule {}", rule.name));
         RecoveryPlan {
-            admitted: users.chain(tokens).chain(nodes).collect(),
+            admitted: users.chain(tokens).chain(rules).collect(),
             cluster: self.record.cluster,
             generation: self.store.state.incarnation(),
             member: (self.member.id, self.member.name.clone()),
@@ -122,27 +132,39 @@ impl Recovery {
         }
     }
 
-    /// Runs the recovery and returns the new cluster incarnation.
+    /// Runs the recovery. After a halt, it revokes all access, unless the user has asked to keep it.
     ///
     /// # Errors
     /// [`NodeError`] when the data directory cannot be written.
-    pub fn run(self) -> Result<ClusterIncarnation, NodeError> {
+    pub fn run(self, keeps_access: bool) -> Result<Recovered, NodeError> {
         let Self { lock: _lock, files, record, member, store } = self;
         let name = Name::new(&member.name).map_err(|reason| NodeError::Name { name: member.name.clone(), why: reason })?;
         let seen = store.state.halt().map_or_default(|halt| halt.generation);
         let generation = max_by_key(store.state.incarnation(), seen, |one| one.number()).after(rand::random());
         // A quorum has committed the halt, so the other control nodes exist.
         let keeps_members = store.state.halt().is_some();
-        let begin = NewIncarnation { keeps_members, ..incarnation(generation, &name, &member) };
+        let revokes_access = keeps_members && !keeps_access;
+        let (login, new_password) = revokes_access.then(|| new_login(&store.state)).transpose()?.unzip();
+        let begin = NewIncarnation { keeps_members, revokes_access, ..incarnation(generation, &name, &member) };
         let entry = audited("ring cluster recover", "cluster.recover", begin);
         // A recovery from a copy of the directory makes this host the original, also for its node.
         let machine = files.fingerprint()?.machine;
         let has_moved = files.last_start()?.is_some_and(|last| last.machine != machine);
         let replacement = node_replacement(&store.state, &files, &record)?.filter(|_| has_moved);
-        store.reinitialize(&member.name, &member.address, std::iter::once(entry).chain(replacement).collect(), wall_clock())?;
+        let entries = std::iter::once(entry).chain(new_password).chain(replacement).collect();
+        store.reinitialize(&member.name, &member.address, entries, wall_clock())?;
         record_start(&files);
         let control_addresses = if keeps_members { record.control_addresses.clone() } else { vec![member.address.clone()] };
         files.write_record(&HostRecord { generation, control_addresses, ..record })?;
-        Ok(generation)
+        Ok(Recovered { generation, login })
     }
+}
+
+/// A random password for the oldest administrator, and the command that sets it.
+fn new_login(state: &State) -> Result<((Name, Zeroizing<String>), Command), NodeError> {
+    let admin = state.users().filter(|user| user.role == Role::Admin).min_by_key(|user| user.created_at);
+    let admin = admin.ok_or_else(|| NodeError::UserNotFound("admin".to_owned()))?;
+    let password = generate_password();
+    let password_hash = Some(hash_password(&password).map_err(NodeError::Password)?);
+    Ok(((admin.username.clone(), password), Command::UpdateUser(UserUpdate { password_hash, ..UserUpdate::of(admin.id) })))
 }

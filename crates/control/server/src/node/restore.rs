@@ -230,6 +230,7 @@ pub(super) fn incarnation(generation: ClusterIncarnation, name: &Name, member: &
         hosts_lost: false,
         drill: false,
         keeps_members: false,
+        revokes_access: false,
     }
 }
 

@@ -6,23 +6,27 @@
 use openraft::{EntryPayload, RaftLogReader};
 use prost::Message;
 use ring_proto::raft::v1 as wire;
-use ring_types::{ClusterIncarnation, Timestamp};
+use ring_types::{ClusterIncarnation, NodeId, Timestamp};
 use tokio::time::Instant;
+use uuid::Uuid;
 
 use crate::raft::replica::Replica;
 use crate::request::retry::{AttemptError, CurrentLeader};
 use crate::transport::peers::Client;
 use crate::{ReadError, is_sealed};
 
+/// The number of removed nodes that a mark names. Each heartbeat carries the mark, so the list is short.
+const MAX_REMOVED_NODES: usize = 16;
+
 /// How a mark relates to the log of the cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MarkCheck {
     /// The log has the entry, or the mark says nothing about this incarnation.
     Fits,
     /// The log no longer reaches back to the entry.
     TooOld,
     /// The cluster has lost the entry, which was committed at this time in this incarnation.
-    Lost { at: Timestamp, generation: ClusterIncarnation },
+    Lost { at: Timestamp, generation: ClusterIncarnation, removed_nodes: Vec<NodeId> },
 }
 
 /// The checksum covers the time of the entry, so equal commands differ too.
@@ -38,15 +42,24 @@ impl Replica {
 
     /// Empty until this process has applied a command. The mark of a drill would halt the real cluster.
     pub(crate) fn mark(&self) -> Vec<u8> {
-        let Some(mark) = self.view.mark().filter(|_| self.view.state().drill().is_none()) else { return Vec::new() };
-        self.config.cipher.seal(&self.mark_place(), &wire::Mark { generation: self.peers.generation.0, ..mark }.encode_to_vec())
+        let state = self.view.state();
+        let Some(mark) = self.view.mark().filter(|_| state.drill().is_none()) else { return Vec::new() };
+        // A host can have continued as a removed node.
+        let removed = state.removed_nodes().iter().rev().filter(|node| state.node(node.id).is_none());
+        let mark = wire::AgentMark {
+            entry: Some(wire::Mark { generation: self.peers.generation.0, ..mark }),
+            removed_nodes: removed.take(MAX_REMOVED_NODES).map(|node| node.id.0.as_bytes().to_vec().into()).collect(),
+        };
+        self.config.cipher.seal(&self.mark_place(), &mark.encode_to_vec())
     }
 
     pub(crate) async fn check_mark(&self, sealed: &[u8]) -> Result<MarkCheck, ReadError> {
         let clear = self.config.cipher.open(&self.mark_place(), sealed).ok().filter(|_| is_sealed(sealed));
-        let Some(mark) = clear.and_then(|clear| wire::Mark::decode(&clear[..]).ok()) else { return Ok(MarkCheck::Fits) };
+        let decoded = clear.and_then(|clear| wire::AgentMark::decode(&clear[..]).ok());
+        let Some(wire::AgentMark { entry: Some(mark), removed_nodes }) = decoded else { return Ok(MarkCheck::Fits) };
+        let removed_nodes = removed_nodes.iter().filter_map(|id| Uuid::from_slice(id).ok()).map(NodeId).collect();
         let generation = ClusterIncarnation(mark.generation);
-        let lost = MarkCheck::Lost { at: Timestamp(mark.at), generation };
+        let lost = MarkCheck::Lost { at: Timestamp(mark.at), generation, removed_nodes };
         if generation != self.peers.generation {
             return Ok(if generation.check_control_node(self.peers.generation).is_ok() { MarkCheck::Fits } else { lost });
         }

@@ -186,6 +186,7 @@ fn keys() -> Vec<Command> {
             hosts_lost: false,
             drill: false,
             keeps_members: false,
+            revokes_access: false,
         }),
         Command::StepCa(CaStep { rotation: Revision(300), phase: CaPhase::Renew, force: true }),
     ]

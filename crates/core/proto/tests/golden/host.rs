@@ -26,7 +26,7 @@ pub(crate) fn registration() -> HostCommand {
 }
 
 fn halt() -> ring_state::Halt {
-    ring_state::Halt { node: "n1".into(), seen_at: AT, generation: ring_types::ClusterIncarnation(7) }
+    ring_state::Halt { node: "n1".into(), seen_at: AT, generation: ring_types::ClusterIncarnation(7), removed_nodes: vec![NODE] }
 }
 
 pub(crate) fn commands() -> Vec<HostCommand> {

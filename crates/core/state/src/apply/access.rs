@@ -69,6 +69,22 @@ impl Tx<'_> {
         Ok(Reply::Done)
     }
 
+    /// The users stay with their roles, but none can log in before a new password is set.
+    pub(super) fn revoke_all_access(&mut self) -> CommandResult {
+        for user in self.state.users().cloned().collect::<Vec<_>>() {
+            self.revoke(user.id, |_| true);
+            let (updated_at, version) = (self.at, self.revision);
+            self.put(Row::User(Arc::new(Account { password_hash: String::new(), updated_at, version, ..Account::clone(&user) })));
+        }
+        for rule in self.state.trust_rules().cloned().collect::<Vec<_>>() {
+            self.delete_trust_rule(&rule.name)?;
+        }
+        for token in self.state.join_tokens().map(|token| token.id).collect::<Vec<_>>() {
+            self.revoke_join_token(token)?;
+        }
+        Ok(Reply::Done)
+    }
+
     fn user(&self, id: UserId) -> Result<Arc<Account>, RefusalReason> {
         self.state.user(id).cloned().ok_or_else(|| RefusalReason::not_found(Table::User, id))
     }

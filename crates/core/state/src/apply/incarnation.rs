@@ -38,6 +38,9 @@ impl Tx<'_> {
         if !request.keeps_members {
             self.reset_members(request);
         }
+        if request.revokes_access {
+            self.revoke_all_access()?;
+        }
         // A copy that is restored a second time skips the incarnation of its first restore, which agents have seen.
         self.supersede_assignments(INCARNATION_GAP * (request.generation.number() - meta.generation.number()));
         self.skip_restored_times();
@@ -53,6 +56,11 @@ impl Tx<'_> {
 
     /// Keeps the latest evidence.
     pub(super) fn halt(&mut self, halt: &Halt) -> CommandResult {
+        for id in &halt.removed_nodes {
+            if self.state.node(*id).is_some() {
+                self.remove_node(*id)?;
+            }
+        }
         let meta = self.meta()?;
         if meta.halt.as_ref().is_none_or(|known| halt.is_later_than(known)) {
             self.put(Row::Meta(Arc::new(ClusterMeta { halt: Some(halt.clone()), ..ClusterMeta::clone(&meta) })));

@@ -32,7 +32,7 @@ impl Tx<'_> {
         Ok(Reply::Done)
     }
 
-    fn delete_trust_rule(&mut self, name: &Name) -> CommandResult {
+    pub(super) fn delete_trust_rule(&mut self, name: &Name) -> CommandResult {
         let owner = self.state.trust_rules.get(name).ok_or_else(|| reason!(TrustRuleMissing, rule = name))?.id;
         self.revoke(owner, |_| true);
         self.delete(RowKey::TrustRule(name.clone()));

@@ -27,6 +27,8 @@ pub struct NewIncarnation {
     pub drill: bool,
     /// The other control nodes stay, and take the state of this one.
     pub keeps_members: bool,
+    /// Ends all tokens, passwords and trust rules, because users can have revoked any of them in the lost changes.
+    pub revokes_access: bool,
 }
 
 /// An agent has seen a log entry that the cluster has lost, so its control nodes run from an old copy. Their state would start
@@ -39,6 +41,8 @@ pub struct Halt {
     pub seen_at: Timestamp,
     /// The incarnation of the lost entry. The next one has to be higher.
     pub generation: ClusterIncarnation,
+    /// The last nodes that were removed before the lost entry. The halt removes them again.
+    pub removed_nodes: Vec<NodeId>,
 }
 
 /// A cluster that runs beside the one whose snapshot it has. It starts no instance, run, delivery or order by itself.

@@ -130,7 +130,7 @@ impl Command {
             Self::RotateCa(_) => (Unchanged, Anytime, Objects::Authority("new")),
             Self::StepCa(step) if step.force => (Unchanged, Anytime, Objects::Authority("forced")),
             Self::StepCa(_) | Self::ConfirmCa(_) | Self::SettleDataKey { .. } => (Unchanged, Anytime, Objects::None),
-            Self::BeginGeneration(new) => (Unchanged, Anytime, Global("generation", "", &new.generation)),
+            Self::BeginGeneration(new) => (Revoked, Anytime, Global("generation", "", &new.generation)),
             Self::Ingress(command) => return command.properties(),
             Self::Transfer(command) => return command.properties(),
             Self::Backup(command) => return command.properties(),
@@ -238,9 +238,9 @@ impl ImageCommand {
 impl HostCommand {
     fn properties(&self) -> Properties<'_> {
         let (access, objects) = match self {
-            Self::Register(_) | Self::NoteCopy { .. } | Self::Halt(_) => (Unchanged, Objects::None),
-            // The reply names the node.
-            Self::Replace(_) => (Revoked, Objects::None),
+            Self::Register(_) | Self::NoteCopy { .. } => (Unchanged, Objects::None),
+            // The reply names the replaced node.
+            Self::Replace(_) | Self::Halt(_) => (Revoked, Objects::None),
             Self::DeleteEmptyVolume { id, .. } => (Unchanged, Objects::Volume(*id)),
             Self::NoteMark { .. } => (Unchanged, Objects::None),
             Self::AcceptCopy { id, .. } => (Unchanged, Objects::Volume(*id)),

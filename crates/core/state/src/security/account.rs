@@ -23,7 +23,7 @@ pub struct Account {
     pub id: UserId,
     /// Unique login name.
     pub username: Name,
-    /// Password hash, argon2id as PHC string.
+    /// Password hash, argon2id as PHC string. Empty after a recovery has revoked the password.
     pub password_hash: String,
     /// Permissions of the user.
     pub role: Role,

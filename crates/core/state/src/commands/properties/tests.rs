@@ -279,6 +279,7 @@ fn keys_and_webhooks() -> Vec<Case> {
         hosts_lost: false,
         drill: false,
         keeps_members: false,
+        revokes_access: false,
     };
     let hook = "webhook https://hooks.example";
     vec![
@@ -289,7 +290,7 @@ fn keys_and_webhooks() -> Vec<Case> {
         (Command::ConfirmCa(confirm), Unchanged, Anytime, ""),
         (step(false), Unchanged, Anytime, ""),
         (step(true), Unchanged, Anytime, "authority forced"),
-        (Command::BeginGeneration(incarnation), Unchanged, Anytime, "generation"),
+        (Command::BeginGeneration(incarnation), Revoked, Anytime, "generation"),
         (Command::Ingress(IngressCommand::SetRole { node: NodeId(ID), enabled: true }), Unchanged, Anytime, "node n1"),
         (Command::Ingress(IngressCommand::SetRole { node: NodeId(ID), enabled: false }), Revoked, Anytime, "node n1"),
         (Command::Ingress(IngressCommand::Configure(Default::default())), Unchanged, Anytime, ""),
