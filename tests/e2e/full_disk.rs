@@ -17,6 +17,9 @@ enum Full {
     Never,
     UntilItsResult,
     BeforeTheAgentRestarts,
+    WhileTheAgentIsDown,
+    /// The job has printed a line before.
+    AmidOutputWhileTheAgentIsDown,
 }
 
 #[test]
@@ -66,7 +69,8 @@ fn a_container_has_its_whole_output_or_fails() {
 }
 
 fn check(lab: &Lab, cluster: &Cluster, disk: &SmallDisk, options: &str) {
-    for full in [Full::UntilItsResult, Full::BeforeTheAgentRestarts, Full::Never] {
+    let unwatched = [Full::WhileTheAgentIsDown, Full::AmidOutputWhileTheAgentIsDown];
+    for full in [Full::UntilItsResult, Full::BeforeTheAgentRestarts].into_iter().chain(unwatched).chain([Full::Never]) {
         let name = format!("{full:?}").to_lowercase();
         let ran = run(lab, cluster, disk, (&name, options), full);
         let logs = cluster.cli().line(&format!("logs {name} -n {NAMESPACE}")).unwrap();
@@ -85,11 +89,17 @@ fn run(lab: &Lab, cluster: &Cluster, disk: &SmallDisk, (name, options): (&str, &
     let reaches = |step: &str| wait::until(IN_TIME, step, || mark(step).exists()).unwrap();
     let pause = |step: &str| format!(": >{0}; while [ -e {0} ]; do sleep 0.1; done", mark(step).display());
     // The engine reads the output with a delay.
-    let script = format!("{}; seq {LINES}; sleep 1; {}; echo end", pause("started"), pause("printed"));
+    let first = if full == Full::AmidOutputWhileTheAgentIsDown { "echo first; sleep 0.5" } else { ":" };
+    let last = if full == Full::WhileTheAgentIsDown { ":" } else { "echo end" };
+    let script = format!("{first}; {}; seq {LINES}; sleep 1; {}; {last}", pause("started"), pause("printed"));
+    let is_unwatched = matches!(full, Full::WhileTheAgentIsDown | Full::AmidOutputWhileTheAgentIsDown);
     let line = format!("run --name {name} -n {NAMESPACE} {options} -- sh -c");
     std::thread::scope(|scope| {
         let client = scope.spawn(|| cluster.cli().run(line.split(' ').chain([script.as_str()])).unwrap());
         reaches("started");
+        if is_unwatched {
+            cluster.agent(0).kill9().unwrap();
+        }
         if full != Full::Never {
             disk.fill().unwrap();
         }
@@ -97,6 +107,8 @@ fn run(lab: &Lab, cluster: &Cluster, disk: &SmallDisk, (name, options): (&str, &
         reaches("printed");
         if full == Full::BeforeTheAgentRestarts {
             cluster.agent(0).kill9().and_then(|()| disk.free()).and_then(|()| cluster.agent(0).start()).unwrap();
+        } else if is_unwatched {
+            disk.free().and_then(|()| cluster.agent(0).start()).unwrap();
         } else if full == Full::UntilItsResult {
             check_runtimes_work(cluster);
         }

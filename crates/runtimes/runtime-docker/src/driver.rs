@@ -201,8 +201,12 @@ impl Runtime for DockerRuntime {
         process::memory_users(&self.containers, instances)
     }
 
-    async fn has_lost_output(&self, _: InstanceId, started_at: ring_types::Timestamp) -> bool {
-        self.log_disk.was_full_since(started_at).await
+    async fn has_lost_output(&self, instance: InstanceId, started_at: Timestamp) -> bool {
+        if self.log_disk.was_full_since(started_at).await {
+            return true;
+        }
+        !self.log_disk.has_watched_since(started_at)
+            && logs::json_files::has_failed_write(&self.containers, instance, started_at).await
     }
 
     async fn lacked_host_memory(&self, instance: InstanceId) -> bool {

@@ -20,6 +20,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) struct DiskWatch {
     disk: Arc<Disk>,
     thread: Once,
+    created_at: Timestamp,
 }
 
 struct Disk {
@@ -33,7 +34,13 @@ struct Disk {
 impl DiskWatch {
     pub(crate) fn new(file: Option<PathBuf>) -> Self {
         let last_full = file.as_ref().and_then(|file| fs::read_to_string(file).ok()?.parse().ok()).map(Timestamp);
-        Self { disk: Arc::new(Disk { file, folder: Mutex::default(), last_full: Mutex::new(last_full) }), thread: Once::new() }
+        let disk = Arc::new(Disk { file, folder: Mutex::default(), last_full: Mutex::new(last_full) });
+        Self { disk, thread: Once::new(), created_at: now() }
+    }
+
+    /// False if the agent has restarted since.
+    pub(crate) fn has_watched_since(&self, since: Timestamp) -> bool {
+        self.created_at <= since
     }
 
     /// Watches this folder from now on, until the value is dropped.

@@ -1,7 +1,7 @@
 //! Reads the output of a container.
 
 mod follow;
-mod json_files;
+pub(crate) mod json_files;
 mod log_file;
 mod position;
 mod tail;

@@ -53,11 +53,13 @@ pub(super) async fn messages(
 /// Whether the log has an entry at which the engine stops reading, as a power failure can leave it.
 pub(super) async fn is_damaged(containers: &Containers, instance: InstanceId) -> bool {
     let Some(mut files) = open(containers, instance).await else { return false };
-    let scan = move || {
-        while !files.has_damage && matches!(files.next_batch(), Ok(Some(_))) {}
-        files.has_damage
-    };
-    spawn_blocking(scan).await.unwrap_or(false)
+    spawn_blocking(move || files.find_damage()).await.unwrap_or(false)
+}
+
+/// Whether the log of an ended container shows that the engine could not write to it.
+pub(crate) async fn has_failed_write(containers: &Containers, instance: InstanceId, started_at: Timestamp) -> bool {
+    let Some(files) = open(containers, instance).await else { return false };
+    spawn_blocking(move || files.has_failed_write(started_at)).await.unwrap_or(false)
 }
 
 async fn open(containers: &Containers, instance: InstanceId) -> Option<Files> {
@@ -102,6 +104,8 @@ struct Files {
     /// Each line begins with its exact time, and keeps its line break.
     with_times: bool,
     has_damage: bool,
+    /// A file ends within an entry.
+    is_torn: bool,
     /// The next line follows a damaged entry.
     gap: bool,
 }
@@ -121,8 +125,22 @@ impl Files {
             unread: opened.into_iter().map(|(before, file)| BufReader::new(file.take(before.len()))).collect(),
             with_times: false,
             has_damage: false,
+            is_torn: false,
             gap: false,
         })
+    }
+
+    fn find_damage(&mut self) -> bool {
+        while !self.has_damage && matches!(self.next_batch(), Ok(Some(_))) {}
+        self.has_damage
+    }
+
+    /// A full disk takes the part of an entry that fits into the last block of the file. An empty file has no such block, but the
+    /// attempt changes its time.
+    fn has_failed_write(mut self, started_at: Timestamp) -> bool {
+        let newest = self.unread.back().and_then(|file| file.get_ref().get_ref().metadata().ok());
+        let is_touched = |file: &Metadata| file.mtime() * 1000 + file.mtime_nsec() / 1_000_000 > started_at.0;
+        newest.is_some_and(|file| file.len() == 0 && is_touched(&file)) || self.find_damage() || self.is_torn
     }
 
     fn next_batch(&mut self) -> io::Result<Option<Vec<LogLine>>> {
@@ -133,6 +151,7 @@ impl Files {
             read += file.take(MAX_ENTRY).read_until(b'\n', &mut entry)?;
             // Docker is still writing an entry without a line break.
             if entry.last() != Some(&b'\n') && (entry.len() as u64) < MAX_ENTRY {
+                self.is_torn |= !entry.is_empty();
                 self.unread.pop_front();
                 break;
             }
@@ -226,6 +245,24 @@ mod tests {
         assert_eq!(read_all(files), (expected, false));
         write(path("log.3.gz"), "").unwrap();
         assert!(Files::open(&path("log")).is_none(), "only Docker reads compressed files");
+    }
+
+    #[test]
+    fn a_failed_write_leaves_a_part_of_an_entry_or_the_time_of_an_empty_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, now) = (dir.path().join("log"), ring_runtime::now());
+        let (earlier, later) = (Timestamp(now.0 - 60_000), Timestamp(now.0 + 60_000));
+        let cases = [
+            (entry("whole\n"), earlier, false),
+            (entry("whole\n") + r#"{"log":"cut"#, earlier, true),
+            (r#"{"log":"cut"#.to_owned() + &entry("whole\n"), earlier, true),
+            (String::new(), earlier, true),
+            (String::new(), later, false),
+        ];
+        for (content, started_at, has_failed) in cases {
+            write(&path, &content).unwrap();
+            assert_eq!(Files::open(&path).unwrap().has_failed_write(started_at), has_failed, "{content}");
+        }
     }
 
     #[test]
