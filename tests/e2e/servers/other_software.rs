@@ -75,6 +75,9 @@ fn a_shutdown_stops_the_containers_of_podman_in_order() {
     wait_for_podman(&operator, server);
     apply(&operator, [recorder("store", "INT", None), recorder("api", "QUIT", Some("store"))]);
 
+    assert_ne!(server.ok("systemctl show --value -p MemoryLow machine.slice").unwrap(), "0", "the slice of Podman");
+    assert!(server.ok("systemctl show --value -p After ring-server").unwrap().contains("tailscaled.service"));
+
     server.reboot().unwrap();
     assert_eq!(server.ok("cat /srv/stops").unwrap(), "api QUIT\nstore INT");
     eventually(SOON, "the workers", || operator.ring.line("deployment wait test/api")?.ok().map(Some)).unwrap();

@@ -1,10 +1,11 @@
 //! `ring host install`: the one way from a program on a host to a running service. The install script and the SSH commands call it.
 
+mod docker;
 mod files;
 mod service;
 
 use std::path::Path;
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use ring_cli::output::{print_error_message, print_note};
@@ -39,7 +40,7 @@ fn install(mut args: HostInstall) -> Result<()> {
     let enrolment =
         args.enrolment.take().map(|wanted| needed_enrolment(&settings, before.as_ref(), wanted)).transpose()?.flatten();
     if args.install_docker {
-        install_docker()?;
+        docker::install()?;
     }
     let installation = Installation::of_this_host();
     let replaced = before.as_ref().and_then(|record| Service::of(record).other_program(&installation.program()));
@@ -189,33 +190,4 @@ fn undo(record: Option<&HostRecord>) -> Result<()> {
     let installation = Installation::of_this_host();
     installation.undo()?;
     record.map_or(Ok(()), |record| Service::of(record).ensure_running(&installation.program(), true))
-}
-
-/// Uses the packages of the distribution, which get its security updates.
-fn install_docker() -> Result<()> {
-    const SCRIPT: &str = r#"
-        has() { command -v "$1" >/dev/null; }
-        set --
-        has nft || set -- nftables
-        has docker || has podman || set -- "$@" docker.io
-        [ "$#" -gt 0 ] || exit 0
-        # Automatic upgrades hold the locks for minutes after the first boot. apt itself can wait only for that of dpkg.
-        run_apt() {
-            for attempt in $(seq 180); do
-                output=$(apt-get -q "$@" 2>&1) && return
-                case $output in *'Could not get lock'*) sleep 5 ;; *) break ;; esac
-            done
-            printf '%s\n' "$output" >&2
-            return 1
-        }
-        run_apt update 2>/dev/null
-        # Debian 13 has the command `docker` in a package of its own, and containers need the parser of AppArmor.
-        case $* in *docker.io) for name in docker-cli apparmor; do ! apt-cache show $name 2>/dev/null | grep -q ^Version || set -- "$@" $name; done ;; esac
-        run_apt install -y --no-install-recommends "$@" || exit
-        case $* in *docker.io*) systemctl enable --now docker ;; esac"#;
-    let mut command = Command::new("sh");
-    command.args(["-c", SCRIPT]).envs([("DEBIAN_FRONTEND", "noninteractive"), ("NEEDRESTART_SUSPEND", "1"), ("LC_ALL", "C")]);
-    service::output(&mut command)
-        .map(drop)
-        .context("--install-docker: apt cannot install Docker; install it yourself, and omit the option")
 }

@@ -111,3 +111,14 @@ pub(crate) async fn missing_role(client: &Client) -> Option<String> {
     let nodes = client.nodes().await.ok()?;
     nodes.iter().all(|node| !node.ingress).then(|| NO_INGRESS_NODE.to_owned())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_step_for_dns_warns_only_of_a_private_address() {
+        assert!(dns_step("h1", "172.31.0.5").contains("its public address"));
+        assert!(dns_step("h1", "203.0.113.5").ends_with("203.0.113.5"));
+    }
+}

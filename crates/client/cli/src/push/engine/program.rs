@@ -201,6 +201,26 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    async fn a_pull_asks_for_the_platform_of_the_nodes() {
+        let folder = tempfile::tempdir().unwrap();
+        let info = r#"{"OSType": "linux", "Architecture": "aarch64"}"#;
+        let cases = format!("pull*--platform?linux/amd64*) ;; pull*|context*) exit 1;; *) echo '{info}';;");
+        let engine = scripted_engine(&folder.path().join("docker"), &cases).await;
+        for (platforms, succeeds) in [(&["linux/amd64"][..], true), (&["linux/amd64", "linux/arm64"], false)] {
+            let platforms: Vec<_> = platforms.iter().map(ToString::to_string).collect();
+            assert_eq!(engine.pull_for("only-amd64:1", &platforms).await.is_ok(), succeeds, "{platforms:?}");
+        }
+    }
+
+    /// An engine whose program is a `case` over its arguments.
+    async fn scripted_engine(program: &Path, cases: &str) -> Engine {
+        // A child process writes the file, because Linux cannot run it while another test has inherited it for writing.
+        let write = ["-c", r#"printf '#!/bin/sh\ncase "$*" in %s esac\n' "$1" >"$0" && chmod +x "$0""#];
+        assert!(Command::new("sh").args(write).arg(program).arg(cases).status().await.unwrap().success());
+        Engine::with_program(program).await.unwrap()
+    }
+
+    #[tokio::test]
     async fn a_script_gets_the_socket_only_of_its_own_daemon() {
         let folder = tempfile::tempdir().unwrap();
         let socket = folder.path().join("docker.sock");
@@ -216,10 +236,7 @@ mod tests {
             let program = folder.path().join(daemon);
             let info = r#"{"OSType": "linux", "Architecture": "aarch64"}"#;
             let cases = format!("context*) echo unix://{};; *.ID*) echo {daemon};; *) echo '{info}';;", socket.display());
-            // A child process writes the file, because Linux cannot run it while another test has inherited it for writing.
-            let write = ["-c", r#"printf '#!/bin/sh\ncase "$*" in %s esac\n' "$1" >"$0" && chmod +x "$0""#];
-            assert!(Command::new("sh").args(write).arg(&program).arg(cases).status().await.unwrap().success());
-            let engine = Engine::with_program(&program).await.unwrap();
+            let engine = scripted_engine(&program, &cases).await;
             assert_eq!((engine.platform(), engine.socket.is_some()), (platform, has_socket));
         }
     }
