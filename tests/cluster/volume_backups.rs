@@ -122,8 +122,10 @@ fn a_schedule_keeps_the_last_backups_and_reports_a_failure_everywhere() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = Cluster::loopback_with(1, 1, &Options::default().config("[server.webhooks]\nallow_local = true\n")).unwrap();
     let (target, unmounted, receiver) = (dir.path().join("target"), dir.path().join("unmounted"), WebhookReceiver::accepting());
+    let create = format!("backup target create disk --path {}", target.display());
+    assert!(cluster.cli().line(&create).unwrap().error().unwrap().contains("create or mount it"));
     fs::create_dir(&target).unwrap();
-    cluster.ring(&format!("backup target create disk --path {}", target.display())).unwrap();
+    cluster.ring(&create).unwrap();
     end_snapshots(&cluster, "disk");
     cluster.ring(&format!("webhook create {} -e backup.*", receiver.url())).unwrap();
     // Only a volume without data gets its retention at once.

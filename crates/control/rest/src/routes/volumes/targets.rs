@@ -50,9 +50,10 @@ async fn create_backup_target(
     let options = BucketOptions { authority: body.authority.clone(), virtual_hosts: body.virtual_hosts };
     let (location, keys) = location(body)?;
     let sealed = keys.seal(&app.secret, &name)?;
-    // A folder has to exist only on the nodes that use it.
     let is_folder = matches!(location, BackupLocation::Folder { .. });
-    if !is_folder {
+    if let BackupLocation::Folder { path } = &location {
+        check_folder(path).await?;
+    } else {
         verify_target(location.clone(), options.clone(), keys)
             .await
             .map_err(|error| unsuitable(format!("backup target '{name}': {error}")))?;
@@ -64,6 +65,15 @@ async fn create_backup_target(
         cluster(&app).survey_folder(&name).await;
     }
     Ok(target)
+}
+
+/// Control nodes store the snapshots of the cluster there, so each must have the folder.
+async fn check_folder(path: &str) -> Result<()> {
+    let advice = "create or mount it on all nodes and control nodes first";
+    let found = tokio::fs::read_dir(path).await;
+    found
+        .map(drop)
+        .map_err(|error| invalid("path", &format!("the control node cannot open the folder {path}: {error}; {advice}")))
 }
 
 /// Deletes a backup target. Its backups stay.
