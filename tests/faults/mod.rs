@@ -9,7 +9,7 @@ mod databases;
 mod deployment_clients;
 mod disk_faults;
 mod fault_kinds;
-mod fault_runner;
+pub(crate) mod fault_runner;
 mod host_faults;
 mod inject;
 mod job_client;

@@ -29,10 +29,11 @@ impl Authority {
         self.dir.join("root.pem")
     }
 
-    /// Issues a certificate for a DNS name. Returns a file with the certificate and its new key.
+    /// Issues a certificate for a DNS name or an address. Returns a file with the certificate and its new key.
     pub fn issue(&self, host: &str) -> Result<PathBuf> {
+        let kind = if host.parse::<std::net::IpAddr>().is_ok() { "IP" } else { "DNS" };
         let certificate = self.create(&format!(
-            "-subj /CN={host} -CA root.pem -CAkey root.key -keyout leaf.key -addext subjectAltName=DNS:{host} \
+            "-subj /CN={host} -CA root.pem -CAkey root.key -keyout leaf.key -addext subjectAltName={kind}:{host} \
              -addext basicConstraints=critical,CA:FALSE -addext extendedKeyUsage=serverAuth"
         ))?;
         let file = self.dir.join(format!("{host}.pem"));

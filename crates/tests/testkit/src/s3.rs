@@ -28,6 +28,7 @@ pub struct S3Server {
     process: Option<Process>,
     program: PathBuf,
     endpoint: String,
+    certificate: Option<PathBuf>,
     relay: Arc<Relay>,
     dir: tempfile::TempDir,
 }
@@ -49,15 +50,20 @@ struct Hold {
 impl S3Server {
     /// Starts a server at an address of this machine. Without a suitable rclone, reports the test as skipped.
     pub fn start_or_skip(ip: Ipv4Addr) -> Result<Option<Self>> {
+        Self::start_with_tls(ip, None)
+    }
+
+    /// With a file that has a certificate and its key, the server speaks HTTPS, and the relay cannot hold requests.
+    pub fn start_with_tls(ip: Ipv4Addr, certificate: Option<PathBuf>) -> Result<Option<Self>> {
         let Some(program) = find_tool("rclone", "rclone", &["serve", "s3"], "--auth-key") else {
             ring_guard::skip("`rclone serve s3` is missing (scripts/setup --tests installs it)");
             return Ok(None);
         };
         let listener = TcpListener::bind((ip, 0))?;
-        let endpoint = format!("http://{}", listener.local_addr()?);
+        let endpoint = format!("{}://{}", if certificate.is_some() { "https" } else { "http" }, listener.local_addr()?);
         let server = SocketAddr::from((Ipv4Addr::LOCALHOST, ports::free_one()?));
         let relay = Arc::new(Relay { server, hold: Mutex::default(), released: Condvar::new() });
-        let mut started = Self { process: None, program, endpoint, relay: relay.clone(), dir: tempfile::tempdir()? };
+        let mut started = Self { process: None, program, endpoint, certificate, relay: relay.clone(), dir: tempfile::tempdir()? };
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
                 let relay = relay.clone();
@@ -75,6 +81,9 @@ impl S3Server {
         command.args(["serve", "s3", "--config", "", "--addr", &self.relay.server.to_string()]);
         // Otherwise the server hashes a whole object for each request of a range.
         command.arg("--etag-hash=");
+        if let Some(file) = &self.certificate {
+            command.arg("--cert").arg(file).arg("--key").arg(file);
+        }
         command.args(["--auth-key", &format!("{ACCESS_KEY},{SECRET_KEY}")]).arg(self.dir.path().join("buckets"));
         let process = self.process.insert(Process::spawn("rclone", command, &self.dir.path().join("log"))?);
         wait::until(IN_TIME, "the S3 server", || TcpStream::connect(self.relay.server).is_ok()).with_context(|| process.tail())
@@ -88,6 +97,11 @@ impl S3Server {
     /// Returns the folder with the objects. The server caches listings, so it notices new names only after a restart.
     pub fn bucket_dir(&self) -> PathBuf {
         self.dir.path().join("buckets").join(BUCKET)
+    }
+
+    /// Returns the URL of the server.
+    pub fn endpoint(&self) -> &str {
+        &self.endpoint
     }
 
     /// Returns the arguments of `ring` that select the bucket.

@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
@@ -23,14 +24,21 @@ impl Lab {
     pub fn small_disk(&self, host: &str, name: &str, bytes: u64) -> Result<SmallDisk> {
         let path = self.host(host).dir().join(name);
         fs::create_dir(&path).with_context(|| format!("cannot create {}", path.display()))?;
-        let mut mount = command("mount", ["-t", "tmpfs", "-o", &format!("size={bytes},mode=755"), "ring-lab"]);
-        mount.arg(&path);
-        run(mount)?.ok()?;
-        Ok(SmallDisk { path })
+        SmallDisk::mount(path, bytes)
     }
 }
 
 impl SmallDisk {
+    /// The disk gets the owner of the folder.
+    pub(super) fn mount(path: PathBuf, bytes: u64) -> Result<Self> {
+        let folder = path.metadata()?;
+        let options = format!("size={bytes},mode=755,uid={},gid={}", folder.uid(), folder.gid());
+        let mut mount = command("mount", ["-t", "tmpfs", "-o", &options, "ring-lab"]);
+        mount.arg(&path);
+        run(mount)?.ok()?;
+        Ok(Self { path })
+    }
+
     /// Returns the mount point.
     pub fn path(&self) -> &Path {
         &self.path

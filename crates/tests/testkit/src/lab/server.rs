@@ -13,8 +13,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow, ensure};
 use ring_guard::Need;
 
-use super::Lab;
 use super::slot::Slot;
+use super::{Lab, SmallDisk};
 use crate::command::{Outcome, command, run, run_within};
 use crate::place::Place;
 use crate::{Process, cleanup, wait};
@@ -132,6 +132,18 @@ impl Server {
     /// The private key with which root logs in.
     pub fn key_file(&self) -> PathBuf {
         self.dir.join("key")
+    }
+
+    /// The place on this machine of a relative path of a container.
+    pub fn path(&self, path: &str) -> PathBuf {
+        self.dir.join("root").join(path)
+    }
+
+    /// Boots a container again, with an empty disk in place of a folder.
+    pub fn small_disk(&self, folder: &str, bytes: u64) -> Result<SmallDisk> {
+        self.cut_power()?;
+        let disk = SmallDisk::mount(self.path(folder), bytes)?;
+        self.boot().map(|()| disk)
     }
 
     /// Lets the server resolve names with the name server at this address.

@@ -1,0 +1,51 @@
+# shellcheck shell=bash
+# What the scripts of this recipe share.
+set -euo pipefail
+export PGUSER=$POSTGRES_USER PGPASSWORD=$POSTGRES_PASSWORD PGCONNECT_TIMEOUT=5
+
+say() { printf 'postgres: %s\n' "$*" >&2; }
+fail() { say "error: $*"; exit 1; }
+
+# ask HOST SQL: prints the values of the result.
+ask() { psql --no-psqlrc --quiet --no-align --tuples-only --host "$1" --dbname postgres --command "$2"; }
+
+programs_for() { echo "/usr/lib/postgresql/$(<"$1/PG_VERSION")/bin"; }
+
+# start_private_server FOLDER: starts a server that only this script reaches, and gives the user its password.
+start_private_server() {
+    local setting options=''
+    echo 'local all all trust' >/run/private.conf
+    for setting in listen_addresses= unix_socket_directories=/run/postgresql hba_file=/run/private.conf archive_mode=off \
+        hot_standby=off synchronous_standby_names=; do options+=" -c $setting"; done
+    rm -f "$1/postmaster.pid"
+    "$(programs_for "$1")/pg_ctl" start --wait --timeout 86400 --pgdata "$1" --options "$options"
+    # pg_ctl does not wait for the end of a restore.
+    until pg_isready --quiet --dbname postgres; do
+        [ -e "$1/postmaster.pid" ] || fail "the server has ended; the lines above have the cause"
+        sleep 1
+    done
+    psql --no-psqlrc --quiet --set ON_ERROR_STOP=1 --dbname postgres <<'END'
+\getenv password POSTGRES_PASSWORD
+alter role current_user password :'password';
+END
+}
+
+stop_private_server() { "$(programs_for "$1")/pg_ctl" stop --wait --timeout 86400 --pgdata "$1"; }
+
+# Prints the backups in the archive as a JSON list, the oldest first. `info` reports an unreadable bucket only in its output.
+backups() {
+    pgbackrest info --output json |
+        jq -c '.[0] | if .status.code == 99 then error(.repo[0].status.message) else .backup // [] end'
+}
+
+# Waits until the archive has all that the primary has committed so far. The new transaction gives a restore a time to stop at.
+flush_archive() {
+    local segment
+    ask db 'select pg_current_xact_id()' >/dev/null || return
+    segment=$(ask db 'select pg_walfile_name(pg_switch_wal() - 1)') || return
+    for _ in $(seq 30); do
+        if [ "$(ask db "select last_archived_wal >= '$segment' from pg_stat_archiver")" = t ]; then return; fi
+        sleep 1
+    done
+    return 1
+}

@@ -1,0 +1,70 @@
+//! Follows the guide "PostgreSQL on three hosts", from a single server with data to a new major version.
+
+use std::fs;
+
+use ring_testkit::s3::{ACCESS_KEY, SECRET_KEY};
+use ring_testkit::work::IN_TIME;
+use ring_testkit::{postgres, wait, workstation};
+
+use super::Site;
+use crate::e2e::guide_reader::Reader;
+
+const PAGE: &str = "postgres";
+
+#[test]
+fn the_guide_leads_through_a_lost_host_a_deletion_and_an_upgrade() {
+    let Some(site) = postgres::is_installed().then(|| Site::start("postgres-guide")).flatten() else { return };
+    site.run("ring host add s1 s2 s3 --new production --yes");
+    start_single_server(&site);
+
+    let mut reader = Reader::new(&site.laptop);
+    reader.replace("https://s3.example.com", site.s3.endpoint());
+    reader.replace("your-access-key", ACCESS_KEY);
+    reader.replace("your-secret-key", SECRET_KEY);
+    reader.follow_section("shop", PAGE, "Set it up");
+    check_application(&site);
+
+    site.servers[1].cut_power().unwrap();
+    let is_missing =
+        || site.operator.ring.json(["node", "inspect", "s2", "-o", "json"]).is_ok_and(|node| node["status"] != "ready");
+    wait::until(IN_TIME, "the missing node", is_missing).unwrap();
+    reader.follow_section("shop", PAGE, "When a host fails");
+    check_copies(&site);
+
+    reader.follow_section("shop", PAGE, "Undo a deletion");
+    reader.follow_section("shop", PAGE, "Upgrade");
+    check_copies(&site);
+    check_application(&site);
+    site.run("ring schedule run shop/db-archive --logs");
+}
+
+fn start_single_server(site: &Site) {
+    postgres::import_image([site.lab.docker(workstation::HOST)]).unwrap();
+    let image = postgres::IMAGE;
+    // The second stage has no VOLUME, which would keep the application on its host.
+    let application = format!(
+        "FROM {image} AS files\nRUN ln -s $(which psql) /bin\nFROM scratch\nCOPY --from=files / /\nCMD trap exit TERM; sleep 9999 & wait"
+    );
+    site.run(&format!("docker build --quiet --tag shop:1 - <<'END'\n{application}\nEND"));
+    let project = format!(
+        "name: shop\nvolumes: {{data: {{}}}}\nservices:\n  web: {{image: 'shop:1', restart: always}}\n  \
+         db: {{image: '{image}', restart: always, stop_signal: SIGINT, volumes: ['data:/var/lib/postgresql/data']}}\n"
+    );
+    fs::write(site.project().join("compose.yaml"), project).unwrap();
+    site.run("ring apply compose.yaml --wait");
+    let fill = "create table orders (id serial primary key, item text); insert into orders (item) values ('tea')";
+    site.run(&format!("ring exec shop/db -- psql -h localhost -U postgres -c \"{fill}\""));
+}
+
+/// The application needs no change, and cannot reach etcd.
+fn check_application(site: &Site) {
+    assert_eq!(site.run("ring exec shop/web -- psql -tAc 'table orders'"), "1|tea");
+    let etcd = site.laptop.shell(&site.project(), "ring exec shop/web -- timeout 3 wget -qO- http://0.db-etcd:2379/version");
+    assert!(!etcd.unwrap().success());
+}
+
+fn check_copies(site: &Site) {
+    for slot in 0..3 {
+        assert_eq!(site.run(&format!("ring exec shop/db --slot {slot} -- psql -U postgres -tAc 'table orders'")), "1|tea");
+    }
+}
