@@ -13,7 +13,6 @@ ARG POSTGRES_VERSION
 ENV LANG=en_US.utf8 \
     PATH=/recipe/bin:/usr/lib/postgresql/${POSTGRES_VERSION}/bin:/usr/local/bin:/usr/sbin:/usr/bin \
     PG_MAJOR=${POSTGRES_VERSION} \
-    PGDATA=/data/pg${POSTGRES_VERSION} \
     PGBACKREST_CONFIG=/run/pgbackrest.conf \
     PGBACKREST_STANZA=pg${POSTGRES_VERSION} \
     PATRONICTL_CONFIG_FILE=/run/patroni.json
