@@ -47,11 +47,14 @@ impl DeploymentPlanner<'_, '_> {
         } else if worker.is_rolling_out() && worker.has_strategy(Strategy::BySlot) {
             // Slots that are down come first. If one cannot start, the update fails before it has stopped a healthy instance.
             self.hold_back_primary(missing);
-            missing.sort_by_cached_key(|one| state.is_served(worker, one.slot));
+            let restarts = |one: &NewInstance| one.restart && state.slot_writers(worker, one.slot).next().is_none();
+            missing.sort_by_cached_key(|one| (state.is_served(worker, one.slot), !restarts(one)));
             let down = missing.partition_point(|one| !state.is_served(worker, one.slot));
-            // Members without a quorum become ready only together. Later, a slot can be down because of this version.
-            if worker.spec.has_replica_volumes() && self.views.is_empty() {
-                self.max_new = self.max_new.map(|limit| limit.max(down as u32));
+            // Members without a quorum become ready only together. Later, a slot can be down because of this version, so only
+            // those that have crashed start beside the unready ones.
+            if worker.spec.has_replica_volumes() {
+                let together = if self.views.is_empty() { down } else { missing.iter().filter(|one| restarts(one)).count() };
+                self.max_new = self.max_new.map(|limit| limit.max(together as u32));
             }
             let limit = self.max_new.map_or(usize::MAX, |limit| (limit as usize).saturating_sub(self.slots_in_backoff(missing)));
             missing.truncate(down.max(limit).min(self.max_new.map_or(usize::MAX, |limit| limit as usize)));

@@ -1,7 +1,7 @@
 //! Tests workers with `per_replica`. `run_for` checks that no volume has two writers.
 
 use ring_state::Command;
-use ring_types::{Goal, NodeId, NodeStatus, Specification, VolumeId};
+use ring_types::{ExitOutcome, Goal, NodeId, NodeStatus, Specification, VolumeId};
 
 use crate::volume_world::{assert_refused, members, single};
 use crate::world::{World, name};
@@ -55,6 +55,18 @@ fn members_without_a_quorum_are_replaced_together() {
     assert_eq!(world.live(world.db()).len(), 3);
     world.run_for(10);
     assert_eq!((volumes(&world).len(), world.state.deployments().count()), (3, 1));
+}
+
+#[test]
+fn a_member_that_crashes_in_an_update_restarts_while_the_others_wait_for_it() {
+    let mut world = World::running(members(3, "broken"), 3);
+    world.deploy(members(3, "still-broken")).unwrap();
+    world.run_for(8);
+    let crashed = world.slots()[&0].id;
+    world.end(crashed, ExitOutcome::Code(1));
+    world.run_for(8);
+    assert!(world.deployment(world.db()).is_rolling_out());
+    assert_eq!(world.slots().into_keys().collect::<Vec<_>>(), [0, 1, 2]);
 }
 
 #[test]
