@@ -94,7 +94,12 @@ fn an_event_names_the_ingress_nodes_that_work() {
     world.lose_node(other, 1);
     world.lose_node(first, 1);
     world.register(first, 2);
-    world.run(Command::UpdateNode(NodeUpdate { drain: Some(Span::seconds(30)), shutdown: true, ..NodeUpdate::new(second) }));
+    world.run(Command::UpdateNode(NodeUpdate {
+        drain: Some(Span::seconds(30)),
+        until_return: true,
+        shutdown: true,
+        ..NodeUpdate::new(second)
+    }));
     // These nodes have no addresses.
     let lists: Vec<_> = deliveries(&world.state, 1).iter().map(|delivery| delivery.event.after.clone().unwrap()).collect();
     assert_eq!(lists, ["n1=", "n1= n2=", "n2=", "n1= n2=", "n1="]);
