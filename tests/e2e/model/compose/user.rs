@@ -395,7 +395,14 @@ impl<'a> User<'a> {
         let records = self.records();
         let is_new = |one: &&Record| !before.contains(one) && (!reruns || one.build == self.build.to_string());
         require(serving(&records, Web).iter().all(is_new), Rule::FalseSuccess, || format!("{:?}", serving(&records, Web)))?;
-        check_no_outage(&records, before.len(), self.files.sequence.web)
+        let (old, new, sequence) = (serving(&before, Web), serving(&records, Web), self.files.sequence);
+        let keeps_files = old.iter().zip(&new).all(|(old, new)| old.build == new.build);
+        // A single replica cannot both serve and pass its files on.
+        if !keeps_files || sequence.web.replicas > 1 {
+            check_no_outage(&records, before.len(), sequence.web)?;
+        }
+        let is_kept = old.iter().all(|old| new.iter().any(|new| new.data == old.data));
+        require(is_kept || !keeps_files, Rule::LostFiles, || format!("{old:?} became {new:?}"))
     }
 
     fn rerun_migration(&mut self) -> Checked {

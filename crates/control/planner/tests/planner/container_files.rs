@@ -262,3 +262,19 @@ fn a_cordon_keeps_updates_and_further_replicas_away() {
         assert_eq!((live.len(), live.iter().filter(|one| one.node == first.node).count()), (replicas as usize, staying));
     }
 }
+
+#[test]
+fn a_restart_of_a_service_that_rolls_stops_first_only_for_its_files() {
+    for (replicas, digest, keeps, lowest) in
+        [(1, "sha256:1", true, 0), (1, "sha256:2", false, 1), (3, "sha256:1", true, 2), (3, "sha256:2", false, 2)]
+    {
+        let (mut world, _) =
+            service(|spec| (spec.replicas, spec.health_checks) = (replicas, vec![check(true, CheckAction::Alert)]));
+        world.run_for(20);
+        let before: BTreeSet<_> = world.live(world.db()).iter().map(|one| one.id).collect();
+        world.restart_or_rollback(world.db(), Command::RestartDeployment).unwrap();
+        world.resolve(digest);
+        let inherited = if keeps { before } else { BTreeSet::new() };
+        assert_eq!(world.finish_restart(), (inherited, lowest), "{replicas} replicas, {digest}");
+    }
+}

@@ -90,6 +90,9 @@ impl Tx<'_> {
             }
             d.restarted_digest = None;
         });
+        if restart.files_origin.is_some() && restart.restarted_digest.as_deref() != Some(digest) {
+            self.start_beside_parent(id);
+        }
     }
 }
 

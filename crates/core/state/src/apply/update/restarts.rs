@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use ring_types::{DeploymentId, Goal, Kind, Name, Span};
 
-use super::strategy::Pace;
 use crate::apply::deployments::ApplyOptions;
 use crate::apply::{CommandResult, Tx};
 use crate::commands::refusal::{name_of, reason};
@@ -34,7 +33,7 @@ impl Tx<'_> {
         let mut workers = vec![request.successor];
         for other in self.other_followers(&worker, &jobs.iter().map(|(id, _)| *id).collect::<Vec<_>>()) {
             let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
-            let outcome = self.restart_unasked(&other, deadline, Self::replace_with_copy);
+            let outcome = self.restart_unasked(&other, deadline, Self::restart_in_place);
             workers.extend(outcome.iter().map(|one| one.id));
             if let Reply::Deployments(all) = &mut reply {
                 all.extend(outcome);
@@ -118,9 +117,7 @@ impl Tx<'_> {
     /// No user has asked for a change of this worker, so it keeps its build and its files.
     fn restart_for_dependency(&mut self, request: &ReplaceDeployment) -> CommandResult {
         let current = self.find_replaceable(request)?;
-        let is_updating = current.is_rolling_out() && current.files_origin.is_none();
-        let pace = if current.spec.keeps_files() && !is_updating { Pace::StopFirst } else { Pace::Default };
-        let outcome = self.create_copy(&current, request, pace);
+        let reply = self.restart_in_place(request)?;
         if let Some(digest) = &current.image_digest {
             self.pin_digest(request.successor, digest);
         }
@@ -128,7 +125,7 @@ impl Tx<'_> {
         if let Some(new) = self.state.deployment(request.successor).filter(|_| !current.is_rolling_out()).cloned() {
             self.edit_deployment(&new, |d| d.follows_dependency = true);
         }
-        Ok(Reply::Deployments(vec![outcome]))
+        Ok(reply)
     }
 
     /// Withdraws the restarts that wait for an update of `kept`, after that update has ended without stopping an instance.

@@ -26,7 +26,17 @@ impl Tx<'_> {
         if current.is_rolling_out() || self.state.child_of(&current).is_some() {
             return Err(reason!(RestartDuringUpdate, deployment = name_of(&current.spec)));
         }
-        self.replace_with_copy(request)
+        self.restart_in_place(request)
+    }
+
+    /// Like [`Self::replace_with_copy`], but a worker keeps its files unless it gets another build.
+    pub(super) fn restart_in_place(&mut self, request: &ReplaceDeployment) -> CommandResult {
+        let current = self.find_replaceable(request)?;
+        let is_updating = current.is_rolling_out() && current.files_origin.is_none();
+        if !current.spec.keeps_files() || is_updating {
+            return self.replace_with_copy(request);
+        }
+        Ok(Reply::Deployments(vec![self.create_copy(&current, request, Pace::StopFirst)]))
     }
 
     /// Replaces a deployment by a record with the same specification, also during its update.
@@ -36,12 +46,7 @@ impl Tx<'_> {
         Ok(Reply::Deployments(vec![self.create_copy(&current, request, pace)]))
     }
 
-    pub(super) fn create_copy(
-        &mut self,
-        current: &Arc<Deployment>,
-        request: &ReplaceDeployment,
-        pace: Pace,
-    ) -> DeploymentOutcome {
+    fn create_copy(&mut self, current: &Arc<Deployment>, request: &ReplaceDeployment, pace: Pace) -> DeploymentOutcome {
         let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
         let registry_password = current.registry_password.clone();
         let successor = ApplyDeployment { registry_password, ..ApplyDeployment::new(request.successor, current.spec.clone()) };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{Kind, Specification, UpdateOrder};
+use ring_types::{DeploymentId, Kind, Specification, UpdateOrder};
 
 use crate::apply::Tx;
 use crate::ingress::routes_of;
@@ -50,6 +50,17 @@ impl Tx<'_> {
             Some(Strategy::StartFirst)
         } else {
             self.can_prepare(base, &request.spec).then_some(Strategy::AtOnce)
+        }
+    }
+
+    /// Lets a restart that has turned out to be an update roll like any other. It would have stopped first only for its files.
+    pub(super) fn start_beside_parent(&mut self, id: DeploymentId) {
+        let has_not_begun = |new: &&Arc<Deployment>| new.has_strategy(Strategy::AtOnce) && !self.state.has_switched(new);
+        let Some(new) = self.state.deployment(id).filter(has_not_begun).cloned() else { return };
+        let Some(parent) = self.state.parent_of(&new).filter(|parent| self.state.serving_count(parent) > 0) else { return };
+        let strategy = self.select_strategy(parent, parent, &ApplyDeployment::new(id, new.spec.clone()), Pace::Default);
+        if strategy == Some(Strategy::StartFirst) {
+            self.edit_deployment(&new, |d| d.rollout.iter_mut().for_each(|rollout| rollout.strategy = Strategy::StartFirst));
         }
     }
 
