@@ -90,14 +90,15 @@ fn run(lab: &Lab, cluster: &Cluster, disk: &SmallDisk, (name, options): (&str, &
     let pause = |step: &str| format!(": >{0}; while [ -e {0} ]; do sleep 0.1; done", mark(step).display());
     // The engine reads the output with a delay.
     let first = if full == Full::AmidOutputWhileTheAgentIsDown { "echo first; sleep 0.5" } else { ":" };
-    let last = if full == Full::WhileTheAgentIsDown { ":" } else { "echo end" };
-    let script = format!("{first}; {}; seq {LINES}; sleep 1; {}; {last}", pause("started"), pause("printed"));
+    let script = format!("{first}; {}; seq {LINES}; sleep 1; {}; echo end", pause("started"), pause("printed"));
     let is_unwatched = matches!(full, Full::WhileTheAgentIsDown | Full::AmidOutputWhileTheAgentIsDown);
     let line = format!("run --name {name} -n {NAMESPACE} {options} -- sh -c");
     std::thread::scope(|scope| {
         let client = scope.spawn(|| cluster.cli().run(line.split(' ').chain([script.as_str()])).unwrap());
         reaches("started");
         if is_unwatched {
+            // The agent names a job to its guard before it reports the start.
+            cluster.ring(&format!("deployment wait {NAMESPACE}/{name} --for running")).unwrap();
             cluster.agent(0).kill9().unwrap();
         }
         if full != Full::Never {

@@ -45,6 +45,8 @@ const REJOIN_HINT: &str = "to use this host again, join it with a new token: one
 pub(super) const SHIM: &str = "__shim";
 /// Hidden subcommand that thaws an instance after a crash of the agent.
 pub(super) const THAW_GUARD: &str = "__thaw";
+/// Hidden subcommand that watches the disk of an engine while the agent is down.
+const DISK_GUARD: &str = "__disk";
 
 /// Hidden subcommand that starts the log trimmer of a micro-VM.
 const VM_LOG_TRIMMER: &str = "__vm-keeper";
@@ -86,6 +88,10 @@ pub(super) fn run_helper() -> Option<ExitCode> {
     if first == OsStr::new(THAW_GUARD) {
         become_helper(c"ring-thaw", "supervisors");
         return Some(ring_runtime_process::thaw_guard_main(args));
+    }
+    if first == OsStr::new(DISK_GUARD) {
+        become_helper(c"ring-disk", "supervisors");
+        return Some(ring_runtime_docker::disk_guard_main(args));
     }
     if first == OsStr::new(NETWORK) {
         become_helper(c"ring-network", DAEMONS);

@@ -56,6 +56,7 @@ fn config(engine: Engine, section: &DockerSection, host: &AgentHost) -> DockerCo
         log_max_size: section.log_max_size.unwrap_or(defaults.log_max_size),
         log_max_files: section.log_max_files.unwrap_or(defaults.log_max_files),
         external_volumes: section.external_volumes.clone(),
+        disk_guard_command: vec![SELF.into(), super::DISK_GUARD.into()],
         ..defaults
     }
 }

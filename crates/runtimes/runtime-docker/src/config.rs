@@ -1,5 +1,6 @@
 //! Configuration of the driver.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 use ring_runtime::registry::HostClient;
@@ -67,6 +68,8 @@ pub struct DockerConfig {
     pub log_max_files: u32,
     /// Volumes as `NAMESPACE/NAME` whose data is in the existing volume `NAME` of the engine.
     pub external_volumes: Vec<String>,
+    /// The program and the first arguments of a process that calls [`crate::disk_guard_main`]. Empty for none.
+    pub disk_guard_command: Vec<OsString>,
 }
 
 impl Default for DockerConfig {
@@ -82,6 +85,7 @@ impl Default for DockerConfig {
             log_max_size: Memory(10 << 20),
             log_max_files: 3,
             external_volumes: Vec::new(),
+            disk_guard_command: Vec::new(),
         }
     }
 }

@@ -56,7 +56,8 @@ impl DockerRuntime {
     pub fn new(config: DockerConfig) -> Self {
         let name = config.node.map(|node| format!("full-disk-{}-{node}", config.engine.kind()));
         let containers = Arc::new(Containers::new(config));
-        let log_disk = DiskWatch::new(name.and_then(|name| containers.files.other_file(&name)));
+        let file = name.and_then(|name| containers.files.other_file(&name));
+        let log_disk = DiskWatch::new(file, containers.config.disk_guard_command.clone());
         Self { containers, starts: Arc::default(), log_disk }
     }
 
@@ -201,10 +202,17 @@ impl Runtime for DockerRuntime {
         process::memory_users(&self.containers, instances)
     }
 
+    async fn watch_output(&self, instance: InstanceId) {
+        if let Ok(Some(process)) = self.process(instance).await {
+            self.log_disk.guard(&process);
+        }
+    }
+
     async fn has_lost_output(&self, instance: InstanceId, started_at: Timestamp) -> bool {
         if self.log_disk.was_full_since(started_at).await {
             return true;
         }
+        // The guard can have been killed together with the agent.
         !self.log_disk.has_watched_since(started_at)
             && logs::json_files::has_failed_write(&self.containers, instance, started_at).await
     }

@@ -1,5 +1,8 @@
 //! Watches the disk with the logs of the engine. An engine drops the output that it cannot store, and tells no client.
 
+mod guard;
+
+use std::ffi::OsString;
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -9,6 +12,9 @@ use std::time::Duration;
 use ring_runtime::now;
 use ring_support::{lock, threads};
 use ring_types::Timestamp;
+
+use guard::Guard;
+pub use guard::disk_guard_main;
 
 /// A file system refuses writes shortly before it has no free block.
 const FULL_BYTES: u64 = 1 << 20;
@@ -21,10 +27,11 @@ pub(crate) struct DiskWatch {
     disk: Arc<Disk>,
     thread: Once,
     created_at: Timestamp,
+    guard: Mutex<Guard>,
 }
 
 struct Disk {
-    /// Keeps `last_full` for the next run of the agent, in memory.
+    /// Shares `last_full` with the guard and with the next run of the agent, in memory.
     file: Option<PathBuf>,
     /// The data directory of the engine.
     folder: Mutex<Option<PathBuf>>,
@@ -32,10 +39,17 @@ struct Disk {
 }
 
 impl DiskWatch {
-    pub(crate) fn new(file: Option<PathBuf>) -> Self {
-        let last_full = file.as_ref().and_then(|file| fs::read_to_string(file).ok()?.parse().ok()).map(Timestamp);
-        let disk = Arc::new(Disk { file, folder: Mutex::default(), last_full: Mutex::new(last_full) });
-        Self { disk, thread: Once::new(), created_at: now() }
+    pub(crate) fn new(file: Option<PathBuf>, guard_command: Vec<OsString>) -> Self {
+        let guard = Mutex::new(Guard::new(guard_command));
+        Self { disk: Arc::new(Disk::new(file, None)), thread: Once::new(), created_at: now(), guard }
+    }
+
+    /// Lets the watch outlast this agent until the process has ended.
+    pub(crate) fn guard(&self, process: &str) {
+        let Some((folder, file)) = lock(&self.disk.folder).clone().zip(self.disk.file.as_ref()) else { return };
+        if let Err(error) = lock(&self.guard).add(process, &folder, file) {
+            tracing::warn!(%error, "cannot start the process that watches the disk of the engine while the agent is down");
+        }
     }
 
     /// False if the agent has restarted since.
@@ -61,12 +75,20 @@ impl DiskWatch {
 
     pub(crate) async fn was_full_since(&self, since: Timestamp) -> bool {
         let disk = Arc::clone(&self.disk);
-        let _ = tokio::task::spawn_blocking(move || disk.look()).await;
-        *lock(&self.disk.last_full) >= Some(since)
+        let last_full = tokio::task::spawn_blocking(move || {
+            disk.look();
+            let stored = disk.file.as_ref().and_then(|file| fs::read_to_string(file).ok()?.parse().ok()).map(Timestamp);
+            stored.max(*lock(&disk.last_full))
+        });
+        last_full.await.ok().flatten() >= Some(since)
     }
 }
 
 impl Disk {
+    fn new(file: Option<PathBuf>, folder: Option<PathBuf>) -> Self {
+        Self { file, folder: Mutex::new(folder), last_full: Mutex::default() }
+    }
+
     /// Returns the time until the next look.
     fn look(&self) -> Duration {
         let folder = lock(&self.folder).clone();

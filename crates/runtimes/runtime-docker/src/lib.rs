@@ -68,4 +68,5 @@ mod volumes;
 
 pub use config::{DockerConfig, Engine};
 pub use driver::DockerRuntime;
+pub use full_disk::disk_guard_main;
 pub use sockets::SocketSearch;

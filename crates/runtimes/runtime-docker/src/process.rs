@@ -45,6 +45,11 @@ pub(crate) async fn wait_ended(identity: &str) {
     }
 }
 
+/// Whether a result of [`find`] has certainly ended.
+pub(crate) fn has_ended(identity: &str) -> bool {
+    parse(identity).is_none_or(ProcessId::has_ended)
+}
+
 /// See [`ring_runtime::Runtime::is_listening`]. The name server of Docker listens on a loopback address in each container.
 pub(crate) fn is_listening(identity: &str) -> Option<bool> {
     let sockets = ring_support::sockets::listening(Path::new(&format!("/proc/{}", parse(identity)?.pid))).ok()?;

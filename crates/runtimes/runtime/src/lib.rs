@@ -146,6 +146,11 @@ pub trait Runtime: Send + Sync + 'static {
         false
     }
 
+    /// Lets [`Self::has_lost_output`] also know of losses while the agent is down. The agent calls it for each running job.
+    async fn watch_output(&self, instance: InstanceId) {
+        let _ = instance;
+    }
+
     /// Whether the log of an exited instance can lack output, because its disk was full.
     async fn has_lost_output(&self, instance: InstanceId, started_at: Timestamp) -> bool {
         let _ = (instance, started_at);

@@ -61,9 +61,15 @@ impl InstanceTask {
 
     /// The output of a job is a part of its result. That of an attached one goes to its client, and not through the log.
     async fn detect_lost_output(&mut self, runtime: &dyn Runtime, observed: &Observed) {
-        let Observed::Exited { started_at: Some(started_at), .. } = observed else { return };
-        if self.is_job() && self.record.as_ref().is_none_or(|record| record.phase < Phase::Exited && !record.attached) {
-            self.run_state.lost_output = self.while_reporting(runtime.has_lost_output(self.instance, *started_at)).await;
+        if !self.is_job() || self.record.as_ref().is_some_and(|record| record.phase >= Phase::Exited || record.attached) {
+            return;
+        }
+        match observed {
+            Observed::Running { .. } => self.while_reporting(runtime.watch_output(self.instance)).await,
+            Observed::Exited { started_at: Some(started_at), .. } => {
+                self.run_state.lost_output = self.while_reporting(runtime.has_lost_output(self.instance, *started_at)).await;
+            }
+            _ => {}
         }
     }
 
