@@ -32,9 +32,9 @@ END
 
 stop_private_server() { "$(programs_for "$1")/pg_ctl" stop --wait --timeout 86400 --pgdata "$1"; }
 
-# Prints the backups in the archive as a JSON list, the oldest first. `info` reports an unreadable bucket only in its output.
+# backups [OPTION...]: prints the backups in the archive as a JSON list, the oldest first. `info` reports an unreadable bucket only in its output.
 backups() {
-    pgbackrest info --output json |
+    pgbackrest info --output json "$@" |
         jq -c '.[0] | if .status.code == 99 then error(.repo[0].status.message) else .backup // [] end'
 }
 

@@ -59,7 +59,11 @@ prepare_stage() {
             step "Python lints" scripts/lib/check-python || [ $? -eq 77 ] || return
             ;;
         # A missing image only skips the tests of servers.
-        small-lab | lab | machines | emulated) step "image of servers" scripts/lib/install-server || [ $? -eq 77 ] ;;
+        small-lab | lab)
+            step "image of servers" scripts/lib/install-server || [ $? -eq 77 ] || return
+            step "image of PostgreSQL" scripts/lib/install-postgres || [ $? -eq 77 ]
+            ;;
+        machines | emulated) step "image of servers" scripts/lib/install-server || [ $? -eq 77 ] ;;
         upgrades) step "previous release" scripts/previous && step "image for the upgrades" scripts/lib/install-server ;;
         dashboard) step "tools of the dashboard" scripts/test-dashboard --setup ;;
         rest-fuzz) step "tools of the REST fuzzer" scripts/api-fuzz --setup ;;

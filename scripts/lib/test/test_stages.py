@@ -31,7 +31,7 @@ PROGRAMS = {
     "scripts/test-dashboard": '[ -n "$1" ] || timeout 90 cat meeting',
     "scripts/api-fuzz": """[ -n "$1" ] || { timeout 90 sh -c 'echo met >meeting'; echo fuzzed; exit "$FUZZ"; }""",
     **dict.fromkeys(["bin/cargo-nextest", "bin/cargo-deny", "bin/clippy-driver", "bin/python3"], ""),
-    **dict.fromkeys(["scripts/setup", "scripts/lib/check-python", "scripts/lib/install-server"], ""),
+    **dict.fromkeys(["scripts/setup", "scripts/lib/check-python", "scripts/lib/install-server", "scripts/lib/install-postgres"], ""),
 }
 FAILURE = "<failure/>\n<system-err>thread 'a' panicked at a.rs:1:\nno reply\n</system-err>"
 SKIP = "<system-err>SKIPPED: no root</system-err>"

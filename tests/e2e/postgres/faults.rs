@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::net::TcpListener;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
@@ -15,6 +16,7 @@ use serde_json::{Value, json};
 
 use super::Site;
 use super::record::Record;
+use crate::cluster::webhook_receiver::WebhookReceiver;
 use crate::faults::fault_runner::seed_from_env;
 
 const RECOVERY_TIME: Duration = Duration::from_mins(3);
@@ -27,6 +29,8 @@ const WAYS: [&str; 2] = ["name", "haproxy"];
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fault {
     PowerCut,
+    /// A power cut that lasts until its alert.
+    DeadHost,
     /// The writer still reaches the host, but the other members do not.
     Partition,
     DeadAgent,
@@ -34,6 +38,7 @@ enum Fault {
     LostQuorum,
     FullDisk,
     Reboot,
+    RebootAll,
     Update,
 }
 
@@ -42,6 +47,7 @@ const FAULTS: [Fault; 7] =
 
 struct Database {
     disks: Vec<SmallDisk>,
+    chat: WebhookReceiver,
     site: Site,
 }
 
@@ -52,10 +58,14 @@ fn no_fault_loses_an_acknowledged_row() {
     let seed = seed_from_env();
     report::line(&format!("seed of the faults: {seed}; repeat them with RING_FAULT_SEED={seed}"));
     let mut pauses = BTreeMap::<_, Vec<[f64; 2]>>::new();
+    let mut is_planned = true;
     for (fault, offset) in plan(seed) {
         let (begun, host) = (now(), (database.primary_host().unwrap() + offset) % 3);
         database.cause(fault, host, offset == 0).and_then(|()| database.wait_recovered()).context(format!("{fault:?}")).unwrap();
         let record = database.judge().context(format!("after {fault:?}")).unwrap();
+        // The alert for an accident can arrive after its end.
+        is_planned &= matches!(fault, Fault::Update | Fault::RebootAll);
+        assert!(!is_planned || database.alerts().is_empty(), "{fault:?}: {:?}", database.alerts());
         let (role, pause) = (if offset == 0 { "primary" } else { "standby" }, WAYS.map(|way| record.longest_pause(way, begun)));
         report::line(&format!("{fault:?} of a {role}: pauses of {pause:.1?} s for {WAYS:?}; {} rows", record.0.len()));
         pauses.entry((fault, role)).or_default().push(pause);
@@ -69,10 +79,10 @@ fn no_fault_loses_an_acknowledged_row() {
 
 /// The faults, each with the distance of its host from that of the primary.
 fn plan(seed: u64) -> Vec<(Fault, usize)> {
-    let Ok(count) = std::env::var("RING_POSTGRES_FAULTS") else { return vec![(Fault::PowerCut, 0), (Fault::Update, 0)] };
+    let Ok(count) = std::env::var("RING_POSTGRES_FAULTS") else { return vec![(Fault::Update, 0), (Fault::DeadHost, 0)] };
     let mut rng = StdRng::seed_from_u64(seed);
     let mut random = |_| (*FAULTS.choose(&mut rng).unwrap(), [0, 0, 1, 2][rng.random_range(0..4)]);
-    let each_once = FAULTS.into_iter().map(|fault| (fault, 0));
+    let each_once = [Fault::Update, Fault::RebootAll, Fault::DeadHost].into_iter().chain(FAULTS).map(|fault| (fault, 0));
     each_once.chain((0..).map(&mut random)).take(count.parse().expect("RING_POSTGRES_FAULTS must be a number")).collect()
 }
 
@@ -120,7 +130,9 @@ impl Database {
         site.run("ring host add s1 s2 s3 --new production --yes && ring namespace create shop");
         site.run("ring namespace security shop privileged && ring apply compose.yaml db db-etcd --wait");
         site.run("ring host add s4 --yes && ring apply compose.yaml --wait");
-        let database = Self { disks, site };
+        let chat = WebhookReceiver::accepting_on(TcpListener::bind((site.lab.own_ip(), 0)).unwrap());
+        site.run(&format!("ring webhook create {} --format slack", chat.url()));
+        let database = Self { disks, chat, site };
         database.ask("create table acknowledged (id text primary key)").unwrap();
         database.wait_recovered().unwrap();
         database
@@ -128,6 +140,20 @@ impl Database {
 
     fn ask(&self, sql: &str) -> Result<String> {
         self.site.operator.ring.ok(["exec", "shop/db", "--", "psql", "-U", "postgres", "-tAc", sql])
+    }
+
+    /// The messages about new problems.
+    fn alerts(&self) -> Vec<String> {
+        let texts =
+            self.chat.texts().into_iter().filter_map(|body| Some(body.parse::<Value>().ok()?["text"].as_str()?.to_owned()));
+        texts.filter(|text| text.contains("DOWN ") || text.contains("WARN ")).collect()
+    }
+
+    fn wait_for_alert(&self, server: &Server, since: f64) -> Result<()> {
+        let alert = wait::eventually(RECOVERY_TIME, "the alert", || Ok(self.alerts().pop()))?;
+        report::line(&format!("first alert after {:.0} s:\n{alert}", now() - since));
+        ensure!(alert.lines().next().is_some_and(|line| line.contains(server.name())), "{alert}");
+        Ok(())
     }
 
     fn inspect(&self, name: &str) -> Result<Value> {
@@ -186,6 +212,11 @@ impl Database {
         };
         match fault {
             Fault::PowerCut => server.cut_power().and_then(|()| outlast(is_primary)).and_then(|()| server.boot()),
+            Fault::DeadHost => {
+                let since = now();
+                server.cut_power()?;
+                outlast(is_primary).and_then(|()| self.wait_for_alert(server, since)).and_then(|()| server.boot())
+            }
             Fault::Partition => {
                 server.ok(&cut_off(others))?;
                 outlast(is_primary)?;
@@ -209,6 +240,7 @@ impl Database {
                 self.disks[host].free()
             }
             Fault::Reboot => self.site.operator.run(&format!("host reboot {} --yes", server.name()))?.ok().map(drop),
+            Fault::RebootAll => self.site.operator.run("host reboot s1 s2 s3 --yes")?.ok().map(drop),
             Fault::Update => {
                 let name = if is_primary { "db" } else { "db-etcd" };
                 self.site.operator.run(&format!("deployment restart shop/{name} --wait"))?.ok().map(drop)

@@ -35,7 +35,22 @@ fn the_guide_leads_through_a_lost_host_a_deletion_and_an_upgrade() {
     reader.follow_section("shop", PAGE, "Upgrade");
     check_copies(&site);
     check_application(&site);
+    wait::until(IN_TIME, "a backup of the new version", || {
+        site.run("ring exec shop/db -- pgbackrest info").contains("full backup")
+    })
+    .unwrap();
     site.run("ring schedule run shop/db-archive --logs");
+    reader.follow_section("shop", PAGE, "Start from the archive");
+    drop(reader);
+    a_failing_archive_is_a_problem(site);
+}
+
+fn a_failing_archive_is_a_problem(mut site: Site) {
+    site.s3.kill9();
+    let ran = site.operator.run("schedule run shop/db-archive --logs").unwrap();
+    assert!(!ran.success() && format!("{ran:?}").contains("does not archive"), "{ran:?}");
+    wait::until(IN_TIME, "the problem", || site.run("ring status").contains("shop/db-archive has a run that")).unwrap();
+    site.run("ring exec shop/db -- psql -U postgres -c \"insert into orders (item) values ('milk')\"");
 }
 
 fn start_single_server(site: &Site) {

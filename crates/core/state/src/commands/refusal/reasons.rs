@@ -172,7 +172,7 @@ reasons! {
         "deployment '{deployment}': autoscaling sets its replicas: change autoscale in its manifest";
     512 NoSlotWaits { deployment } Invalid
         "deployment '{deployment}' has no slot that waits for its data: if the node with the data will not return, declare it \
-         lost with `ring node lost NODE` first";
+         lost with `ring node lost NODE` first; after a replacement of that node, wait until `ring status` shows the missing data";
     513 SlotDoesNotWait { deployment, slot } Invalid
         "deployment '{deployment}' has no slot {slot} that waits for its data: if the node with the data will not return, \
          declare it lost with `ring node lost NODE` first; to empty a member with `per_replica`, stop its slot first";
