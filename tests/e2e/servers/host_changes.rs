@@ -83,6 +83,31 @@ fn reboot(operator: &Operator, all: &[Server]) {
 }
 
 #[test]
+fn a_reboot_can_move_the_database_first() {
+    let Some(Servers { all, lab }) =
+        &postgres::is_installed().then(|| Servers::empty("reboot-moves", 2, &image_archives())).flatten()
+    else {
+        return;
+    };
+    let operator = Operator::new(lab, "operator", all).unwrap();
+    succeeds(&operator, "host add s1 s2 --new production --yes");
+    let mut db = database(&all[1]);
+    apply(&operator, [db.clone()], "--wait");
+    db.as_object_mut().unwrap().remove("placement");
+    apply(&operator, [db], "--wait");
+    let addresses: Vec<SocketAddr> = all.iter().map(|server| (server.ip(), 5432).into()).collect();
+    let rows = postgres::Client::at("db", &addresses);
+    rows.wait_progress().unwrap();
+
+    fails(&operator, "host reboot s2 --yes", "--move-volumes");
+    let boot = all[1].ok(BOOT_ID).unwrap();
+    let output = succeeds(&operator, "host reboot s2 --move-volumes --yes");
+    assert!(!output.contains("no ready instance") && all[1].ok(BOOT_ID).unwrap() != boot, "{output}");
+    assert_eq!(ask(&operator, "deployment inspect test/db")["instances"][0]["node"], "s1");
+    rows.wait_progress().and_then(|()| rows.check()).unwrap();
+}
+
+#[test]
 fn an_application_survives_reboots_a_removal_and_the_loss_of_all_servers() {
     let Some(Servers { all, lab }) =
         &postgres::is_installed().then(|| Servers::empty("host-changes", 3, &image_archives())).flatten()
