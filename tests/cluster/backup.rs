@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use ring_testkit::flags::Role;
+use ring_testkit::flags::{self, Role};
 use ring_testkit::work::{Gate, IN_TIME, Runtime, job, new_key};
 use ring_testkit::{Cluster, RingNode, wait};
 use serde_json::{Value, json};
@@ -45,11 +45,16 @@ fn move_data_away(node: &RingNode) -> PathBuf {
     kept
 }
 
+/// The token of the test stays valid.
 fn restore(node: &RingNode, file: &Path) -> ring_testkit::Outcome {
+    restore_with(node, file, &["--keep-access"])
+}
+
+fn restore_with(node: &RingNode, file: &Path, options: &[&str]) -> ring_testkit::Outcome {
     let (advertise, listen) = (node.cluster_address().to_string(), node.api().to_string());
     let line =
         ["cluster", "snapshot", "restore", text(file), "--advertise", &advertise, "--api-listen", &listen, "--name", "restored"];
-    node.cli().run(line.into_iter().chain(["--no-agent"])).unwrap()
+    node.cli().run(line.into_iter().chain(["--no-agent"]).chain(options.iter().copied())).unwrap()
 }
 
 /// Saves a snapshot while another thread writes secrets. Returns the number of secrets that were acknowledged before.
@@ -123,6 +128,36 @@ fn a_cluster_is_restored_on_an_empty_host_and_its_agent_reconnects() {
     let opens = cluster.apply_one(opens).unwrap();
     cluster.wait_status(&opens, "completed").unwrap();
     drop(old);
+}
+
+#[test]
+fn a_restore_returns_no_access_that_was_revoked_after_the_snapshot() {
+    let (cluster, dir) = (Cluster::loopback(1, 2).unwrap(), tempfile::tempdir().unwrap());
+    let (control, removed, file) = (cluster.control(0), cluster.agent(1), dir.path().join("backup"));
+    let token = cluster.ring("token create leaked --scope deployments:read").unwrap();
+    cluster.ring("trust create ci --gitlab --claim project_id=12 --claim ref_protected=true --scope deployments:read").unwrap();
+    cluster.cli().ok(["cluster", "snapshot", "save", text(&file)]).unwrap();
+    removed.kill9().unwrap();
+    cluster.ring(&format!("node remove {}", removed.name())).unwrap();
+    // The other agent gets its mark with this assignment.
+    cluster.wait_status(&cluster.apply_one(job("later", Runtime::Process, "true")).unwrap(), "completed").unwrap();
+
+    control.kill9().unwrap();
+    move_data_away(control);
+    let restored = restore_with(control, &file, &[]);
+    assert!(restored.success() && restored.stderr.contains("ring user reset-password admin"), "{restored:?}");
+    control.start().unwrap();
+    let reset = wait::eventually(IN_TIME, "a password", || control.cli().ok(["user", "reset-password", "admin"]).map(Some));
+    let reply = flags::login_request(control, reset.unwrap().trim()).send().unwrap().json().unwrap();
+    let admin = cluster.cli().clone().env("RING_TOKEN", flags::token_in(&reply).unwrap());
+    for old in [token.trim(), cluster.token()] {
+        assert_eq!(cluster.cli().clone().env("RING_TOKEN", old).line("ps").unwrap().code, Some(2));
+    }
+    assert_eq!(admin.json(["trust", "list", "-o", "json"]).unwrap(), json!([]));
+    wait::until(IN_TIME, "the removal", || admin.ok(["node", "list"]).is_ok_and(|nodes| !nodes.contains(removed.name())))
+        .unwrap();
+    removed.start().unwrap();
+    assert_eq!(removed.wait_exit(IN_TIME).unwrap().code(), Some(6));
 }
 
 #[test]
@@ -227,6 +262,7 @@ fn a_recovered_cluster_rejects_old_members_and_admits_new_hosts() {
     assert!(runs.code == Some(1) && runs.stderr.contains("the cluster has not halted"), "{runs:?}");
     host.stop().unwrap();
     let plan = host.cli().ok(["cluster", "recover", "--dry-run"]).unwrap();
+    assert!(plan.contains("all these lose theirs: user admin"), "{plan}");
     for one in [gone, other] {
         assert!(
             plan.contains(&format!("({}) at {}", cluster.control(one).name(), cluster.control(one).cluster_address())),
@@ -237,7 +273,7 @@ fn a_recovered_cluster_rejects_old_members_and_admits_new_hosts() {
     assert!(asked.code == Some(1) && asked.stderr.contains("the recovery needs a confirmation"), "{asked:?}");
     let wrong = host.cli().run(["cluster", "recover", "--yes-i-know", "another"]).unwrap();
     assert!(wrong.code == Some(1) && wrong.stderr.contains("nothing was changed"), "{wrong:?}");
-    let done = host.cli().run(["cluster", "recover", "--yes-i-know", &id]).unwrap();
+    let done = host.cli().run(["cluster", "recover", "--keep-access", "--yes-i-know", &id]).unwrap();
     assert_eq!(done.code, Some(0), "{done:?}");
 
     host.start().unwrap();

@@ -145,7 +145,10 @@ fn the_only_host_gets_its_database_back_from_a_snapshot() {
     wipe(&host);
     fs::write(host.data_dir().join("secret-key"), key).unwrap();
     let advertise = host.cluster_address().to_string();
-    let restored = host.cli().run(["cluster", "snapshot", "restore", &file("snapshot"), "--advertise", &advertise]).unwrap();
+    let restored = host
+        .cli()
+        .run(["cluster", "snapshot", "restore", &file("snapshot"), "--advertise", &advertise, "--keep-access"])
+        .unwrap();
     assert!(restored.success() && restored.stderr.contains("This host continues as node"), "{restored:?}");
     host.start().unwrap();
     host.wait_ready().unwrap();

@@ -38,7 +38,8 @@ pub(super) fn the_snapshot_becomes_a_new_cluster(fixture: &Fixture) {
     let host = [nodes::node(fixture, "restored", Role::Standalone, Some((ports[0], ports[1])))];
     let [node] = &host;
     let line = format!(
-        "cluster snapshot restore snapshot --secret-key-file nodes/c1/secret-key --name restored --advertise {} --api-listen {}",
+        "cluster snapshot restore snapshot --keep-access --secret-key-file nodes/c1/secret-key --name restored \
+         --advertise {} --api-listen {}",
         node.cluster_address(),
         node.api()
     );

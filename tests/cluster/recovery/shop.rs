@@ -173,7 +173,10 @@ impl Shop {
         wipe(control.data_dir());
         let place = format!("--advertise {} --api-listen {}", control.cluster_address(), control.api());
         let key = self.path("key");
-        let line = format!("cluster snapshot restore {source} {place} --secret-key-file {} --name c1 --no-agent", key.display());
+        let line = format!(
+            "cluster snapshot restore {source} {place} --keep-access --secret-key-file {} --name c1 --no-agent",
+            key.display()
+        );
         let restored = control.cli().line(&line).unwrap();
         assert_eq!(restored.code, Some(0), "{restored:?}");
         control.start().unwrap();

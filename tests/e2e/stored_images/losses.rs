@@ -86,7 +86,7 @@ fn a_restored_cluster_has_the_image(lab: &Lab, cluster: Cluster, laptop: &Workst
     drop(cluster);
 
     let address = control.cluster_address();
-    let restore = format!("cluster snapshot restore --path {nas} --advertise {address} --name c4 --no-agent");
+    let restore = format!("cluster snapshot restore --path {nas} --advertise {address} --name c4 --no-agent --keep-access");
     control.cli().line(&restore).unwrap().ok().unwrap();
     control.start().unwrap();
     control.wait_ready().unwrap();

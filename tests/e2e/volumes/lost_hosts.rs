@@ -67,7 +67,7 @@ fn restore_cluster(control: &RingNode, s3: &S3Server, key: &[u8]) -> Result<Stri
         fs::set_permissions(&file, fs::Permissions::from_mode(0o600))?;
         let (location, address) = (s3.location(), control.cluster_address());
         with_credentials(control.cli())
-            .line(&format!("cluster snapshot restore {location} --advertise {address} --name c2 --no-agent"))
+            .line(&format!("cluster snapshot restore {location} --advertise {address} --name c2 --no-agent --keep-access"))
     };
     let mut wrong = key.to_vec();
     wrong[10] = if key[10] == b'0' { b'1' } else { b'0' };

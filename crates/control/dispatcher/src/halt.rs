@@ -16,19 +16,26 @@ pub(super) async fn check_marks(store: &Store, node: NodeId, marks: &[Vec<u8>]) 
         match store.check_mark(mark).await.map_err(|error| SessionEnd::goodbye(error.to_string()))? {
             MarkCheck::Fits => {}
             MarkCheck::TooOld => is_checked = false,
-            MarkCheck::Lost { at, generation, removed_nodes } => {
+            MarkCheck::Lost { at, generation } => {
                 let node = store.local_state().node(node).map_or_else(|| node.to_string(), |known| known.name.to_string());
-                halt(store, Halt { node, seen_at: at, generation, removed_nodes }).await?;
+                halt(store, Halt { node, seen_at: at, generation }).await?;
             }
         }
+        repeat_removals(store, mark).await?;
     }
     Ok(is_checked)
 }
 
-async fn halt(store: &Store, halt: Halt) -> Result<(), SessionEnd> {
+/// A snapshot or an old copy still admits the nodes that were removed after it.
+async fn repeat_removals(store: &Store, mark: &[u8]) -> Result<(), SessionEnd> {
+    let Some((mut nodes, removed_by)) = store.removals_in_mark(mark) else { return Ok(()) };
     let state = store.local_state();
-    let removes_node = halt.removed_nodes.iter().any(|id| state.node(*id).is_some());
-    if !removes_node && state.halt().is_some_and(|known| !halt.is_later_than(known)) {
+    nodes.retain(|node| state.has_forgotten_removal(*node, removed_by));
+    if nodes.is_empty() { Ok(()) } else { commit(store, HostCommand::RemoveAgain { nodes, removed_by }).await }
+}
+
+async fn halt(store: &Store, halt: Halt) -> Result<(), SessionEnd> {
+    if store.local_state().halt().is_some_and(|known| !halt.is_later_than(known)) {
         return Ok(());
     }
     tracing::error!(
@@ -37,7 +44,11 @@ async fn halt(store: &Store, halt: Halt) -> Result<(), SessionEnd> {
         halt.node,
         halt.seen_at.whole_seconds()
     );
-    let done = store.propose(RequestId::NONE, Command::Host(HostCommand::Halt(halt))).await;
+    commit(store, HostCommand::Halt(halt)).await
+}
+
+async fn commit(store: &Store, command: HostCommand) -> Result<(), SessionEnd> {
+    let done = store.propose(RequestId::NONE, Command::Host(command)).await;
     let revision = done.map_err(|error| SessionEnd::goodbye(error.to_string()))?.revision;
     crate::wait_applied(store, revision).await.map(drop).ok_or_else(|| SessionEnd::goodbye("this control node is stopping"))
 }

@@ -161,6 +161,11 @@ impl Store {
         Box::pin(self.replica.check_mark(mark)).await
     }
 
+    /// The last nodes that were removed before a mark, and its time.
+    pub fn removals_in_mark(&self, mark: &[u8]) -> Option<(Vec<ring_types::NodeId>, ring_types::Timestamp)> {
+        self.replica.removals_in_mark(mark)
+    }
+
     /// Whether another member has led since the start of this one.
     pub fn has_followed(&self) -> bool {
         self.replica.leader_contact.has_followed.load(Ordering::Relaxed)

@@ -7,9 +7,9 @@ use ring_state::{
 
 message! {
     HostFingerprint => HostFingerprint { machine, boot, directory }
-    NodeHost => NodeHost { key, fingerprint, ledger_since, copy }
+    NodeHost => NodeHost { key, fingerprint, ledger_since, copy, replaced_at }
     RejectedCopy => RejectedCopy { address, at }
-    Halt => Halt { node, seen_at, generation, removed_nodes }
+    Halt => Halt { node, seen_at, generation }
     AgentRun => AgentRun { id, closed }
     Registration => Registration { node, run, info, key, fingerprint, earlier_runs }
     ReplaceNode => ReplaceNode { token, node, name, key, member, labels }
@@ -21,7 +21,10 @@ message! {
 oneof! {
     HostCommand => HostCommand in host_command {
         values { Register, Replace, Halt }
-        records { NoteCopy { node, address }, DeleteEmptyVolume { id, force }, NoteMark { id, version, is_outdated }, AcceptCopy { id, successor } }
+        records {
+            NoteCopy { node, address }, DeleteEmptyVolume { id, force }, NoteMark { id, version, is_outdated },
+            AcceptCopy { id, successor }, RemoveAgain { nodes, removed_by }
+        }
         tuples {}
     }
 }

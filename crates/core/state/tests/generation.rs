@@ -2,7 +2,7 @@
 
 use crate::common;
 use crate::common::{World, job, join_token, name, worker};
-use ring_state::{Action, Command, EnrolMember, Halt, HostCommand, MemberState, NewIncarnation, RefusalCode, Reply};
+use ring_state::{Action, Command, EnrolMember, Halt, HostCommand, MemberState, NewIncarnation, RefusalCode, ReplaceNode, Reply};
 use ring_types::{
     ClusterIncarnation, Epoch, ExitOutcome, Generation, InstanceState, MemberId, Schedule, Specification, Timestamp, UnknownExit,
 };
@@ -115,8 +115,7 @@ fn a_restored_schedule_repeats_no_run() {
 fn a_halt_refuses_changes_and_keeps_its_latest_evidence_until_a_new_incarnation() {
     let mut world = World::new();
     assert_eq!(enrol(&mut world), MemberId(2));
-    let halt =
-        |node: &str, at, generation| Halt { node: node.into(), seen_at: Timestamp(at), generation, removed_nodes: Vec::new() };
+    let halt = |node: &str, at, generation| Halt { node: node.into(), seen_at: Timestamp(at), generation };
     let first = ClusterIncarnation::FIRST;
     for evidence in [halt("a", 5, first), halt("b", 1, second()), halt("c", 9, first)] {
         assert_eq!(world.run(Command::Host(HostCommand::Halt(evidence))), Reply::Done);
@@ -131,4 +130,15 @@ fn a_halt_refuses_changes_and_keeps_its_latest_evidence_until_a_new_incarnation(
     assert_eq!(world.run(Command::BeginGeneration(begin)), Reply::Done);
     assert!(!world.state.is_removed_member(MemberId(2)) && world.state.halt().is_none());
     assert!(!matches!(world.run(create()), Reply::Refused(_)));
+}
+
+#[test]
+fn a_forgotten_removal_is_repeated_unless_a_host_has_replaced_the_node_since() {
+    let mut world = World::new();
+    let [removed, replaced] = [1, 2].map(|number| world.node(number));
+    let removed_by = world.state.clock();
+    let replace = ReplaceNode { token: None, node: replaced, name: name("n2"), key: [7; 32], member: None, labels: [].into() };
+    world.run(Command::Host(HostCommand::Replace(replace)));
+    world.run(Command::Host(HostCommand::RemoveAgain { nodes: vec![removed, replaced], removed_by }));
+    assert_eq!(world.state.nodes().map(|node| node.id).collect::<Vec<_>>(), [replaced]);
 }

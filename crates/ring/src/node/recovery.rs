@@ -13,7 +13,7 @@ use ring_server::node::{
     restore as restore_cluster,
 };
 use ring_server::pki::{HostFiles, SecretKey};
-use ring_types::Timestamp;
+use ring_types::{Name, Timestamp};
 
 use super::leftovers::unsupervised_processes;
 use super::options::{prepared_key, settings as node_settings};
@@ -87,7 +87,7 @@ pub(super) fn list(settings: &NodeSettings, args: &SnapshotList) -> ExitCode {
 /// Creates a cluster on this host from a snapshot.
 pub(super) fn restore(settings: &NodeSettings, args: &SnapshotRestore) -> ExitCode {
     exit_code(restore_snapshot(settings, args, true).map(|restored| {
-        let RestoreResult { summary, generation, member, continues_node, join_commands, .. } = restored;
+        let RestoreResult { summary, generation, member, continues_node, join_commands, locked_admin, .. } = restored;
         print_note(&format!(
             "Restored cluster {} as of {} (log index {}). It continues with generation {generation}, and this host is control \
              node {} at {}.",
@@ -101,6 +101,7 @@ pub(super) fn restore(settings: &NodeSettings, args: &SnapshotRestore) -> ExitCo
         } else if !args.no_agent {
             print_note("This host is a new node. To get the data of a node of the snapshot, restore again with --replace NODE.");
         }
+        locked_admin.iter().for_each(print_access_steps);
         if args.hosts_lost || args.drill {
             return print_recovery_steps(&join_commands, args.drill);
         }
@@ -116,13 +117,21 @@ pub(super) fn restore(settings: &NodeSettings, args: &SnapshotRestore) -> ExitCo
 /// `ring host install restore`. It creates no join tokens, because its output goes to logs.
 pub(super) fn restore_for_service(settings: &NodeSettings, args: &SnapshotRestore) -> anyhow::Result<()> {
     let explain = |(message, hint): Failure| anyhow::anyhow!("{message}{}", hint.map_or_default(|hint| format!("; {hint}")));
-    let RestoreResult { summary, member, .. } = restore_snapshot(settings, args, false).map_err(explain)?;
+    let RestoreResult { summary, member, locked_admin, .. } = restore_snapshot(settings, args, false).map_err(explain)?;
     print_note(&format!(
         "Restored the cluster as of {}, with this host as '{}'.",
         summary.created_at.whole_seconds(),
         member.name
     ));
+    locked_admin.iter().for_each(print_access_steps);
     Ok(())
+}
+
+fn print_access_steps(admin: &Name) {
+    print_note(
+        "All passwords, tokens and trust rules are revoked, because the snapshot does not know what you have revoked since.",
+    );
+    print_note(&format!("When ring runs, get a new password on this host: ring user reset-password {admin}"));
 }
 
 fn print_recovery_steps(join_commands: &[String], is_drill: bool) {
@@ -162,6 +171,7 @@ fn restore_snapshot(settings: &NodeSettings, args: &SnapshotRestore, invites: bo
         replace: args.replace.clone(),
         hosts_lost: args.hosts_lost,
         drill: args.drill,
+        keeps_access: args.keep_access,
         invites,
         key: secret_key(settings, args.secret_key_file.as_deref())?,
         stores_key: node.secret_key.is_none() || args.secret_key_file.is_some(),
@@ -235,18 +245,16 @@ fn recover_cluster(settings: &NodeSettings, args: &ClusterRecover) -> Result<(),
         let start = if plan.is_running { "" } else { "start ring on this host, and " };
         print_note(&format!("The cluster continues with generation {generation}. Next step: {start}apply your current files."));
         print_note("Backups are suspended until `ring backup target resume NAME`.");
-        if let Some((user, password)) = login {
-            print_note("Give the others new passwords with `ring user update`, and create tokens and trust rules again.");
-            print_note(&format!("First run `ring login` as '{user}', with this password. It is shown only once:"));
-            print_data(&password).map_err(|error| (error.to_string(), Some("run `ring user reset-password`")))?;
-        }
-        return Ok(());
+    } else {
+        print_note(&format!(
+            "The cluster continues with generation {generation}, and this is its only control node. Next step: ring server start"
+        ));
+        print_note(&format!("The cluster rejects the other control nodes. {REJOIN_CONTROL_NODES}"));
     }
-    print_note(&format!(
-        "The cluster continues with generation {generation}, and this is its only control node. Next step: ring server start"
-    ));
-    print_note(&format!("The cluster rejects the other control nodes. {REJOIN_CONTROL_NODES}"));
-    Ok(())
+    let Some((user, password)) = login else { return Ok(()) };
+    print_note("Give the others new passwords with `ring user update`, and create tokens and trust rules again.");
+    print_note(&format!("Run `ring login` as '{user}', with this password. It is shown only once:"));
+    print_data(&password).map_err(|error| (error.to_string(), Some("run `ring user reset-password`")))
 }
 
 fn plan_lines(plan: &RecoveryPlan, keeps_access: bool) -> Vec<String> {
@@ -262,14 +270,6 @@ fn plan_lines(plan: &RecoveryPlan, keeps_access: bool) -> Vec<String> {
         lines.push("Nodes that have joined since stop their instances, and have to join again.".to_owned());
         lines.push("Jobs that were waiting at the time of the copy run, even if they have run since.".to_owned());
         lines.push("The next apply repeats each job that is newer than the copy, such as a migration.".to_owned());
-        let admitted = plan.admitted.join(", ");
-        if keeps_access {
-            lines.push(format!("These have access as at the time of the copy, even if you have revoked it since: {admitted}."));
-        } else {
-            lines
-                .push(format!("The copy does not know what you have revoked since, so all these lose their access: {admitted}."));
-            lines.push("You get a new password. If you have revoked nothing, --keep-access keeps all logins.".to_owned());
-        }
     } else {
         lines.push(format!("Control node {id} ({name}) becomes its only control node."));
         lines.push(format!("Its last log entry: index {}, term {}, {}. Later changes are lost.", plan.index, plan.term, plan.at));
@@ -278,6 +278,13 @@ fn plan_lines(plan: &RecoveryPlan, keeps_access: bool) -> Vec<String> {
         lines.push("The cluster permanently rejects these control nodes. They stop, and must join again:".to_owned());
     }
     lines.extend(plan.lost_members.iter().map(|(id, name, address)| format!("  control node {id} ({name}) at {address}")));
+    let admitted = plan.admitted.join(", ");
+    if keeps_access {
+        lines.push(format!("These keep their access, even if a lost change has revoked it: {admitted}."));
+    } else {
+        lines.push(format!("A lost change can have revoked any access, so all these lose theirs: {admitted}."));
+        lines.push("You get a new password. If you have revoked nothing, --keep-access keeps all logins.".to_owned());
+    }
     lines
 }
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use ring_ca::pki::{HostFiles, HostRecord, MemberRecord};
 use ring_dispatcher::current_members;
 use ring_rest::hash_password;
-use ring_state::{Command, Halt, Member, MemberState, NewIncarnation, Role, State, UserUpdate};
+use ring_state::{Command, Halt, Member, MemberState, NewIncarnation, State, UserUpdate};
 use ring_store::{OfflineStore, StoreError, wall_clock};
 use ring_types::{ClusterId, ClusterIncarnation, MemberId, Name, Timestamp};
 use zeroize::Zeroizing;
@@ -17,7 +17,7 @@ use super::copy_check::{node_replacement, record_start};
 use super::host::store_dir;
 use super::init::generate_password;
 use super::restart::{Presence, RecoveryLock};
-use super::restore::{audited, incarnation};
+use super::restore::{audited, first_admin, incarnation};
 
 /// A control node needs up to this time to close its store.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -132,7 +132,7 @@ impl Recovery {
         }
     }
 
-    /// Runs the recovery. After a halt, it revokes all access, unless the user has asked to keep it.
+    /// Runs the recovery. It revokes all access, unless the user has asked to keep it.
     ///
     /// # Errors
     /// [`NodeError`] when the data directory cannot be written.
@@ -143,7 +143,7 @@ impl Recovery {
         let generation = max_by_key(store.state.incarnation(), seen, |one| one.number()).after(rand::random());
         // A quorum has committed the halt, so the other control nodes exist.
         let keeps_members = store.state.halt().is_some();
-        let revokes_access = keeps_members && !keeps_access;
+        let revokes_access = !keeps_access;
         let (login, new_password) = revokes_access.then(|| new_login(&store.state)).transpose()?.unzip();
         let begin = NewIncarnation { keeps_members, revokes_access, ..incarnation(generation, &name, &member) };
         let entry = audited("ring cluster recover", "cluster.recover", begin);
@@ -162,8 +162,7 @@ impl Recovery {
 
 /// A random password for the oldest administrator, and the command that sets it.
 fn new_login(state: &State) -> Result<((Name, Zeroizing<String>), Command), NodeError> {
-    let admin = state.users().filter(|user| user.role == Role::Admin).min_by_key(|user| user.created_at);
-    let admin = admin.ok_or_else(|| NodeError::UserNotFound("admin".to_owned()))?;
+    let admin = first_admin(state).ok_or_else(|| NodeError::UserNotFound("admin".to_owned()))?;
     let password = generate_password();
     let password_hash = Some(hash_password(&password).map_err(NodeError::Password)?);
     Ok(((admin.username.clone(), password), Command::UpdateUser(UserUpdate { password_hash, ..UserUpdate::of(admin.id) })))

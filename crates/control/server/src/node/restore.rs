@@ -11,8 +11,8 @@ use ring_ca::pki::{
 };
 use ring_image_store::BlobOptions;
 use ring_state::{
-    AuditContext, AuditedCommand, Command, EnrolNode, HostCommand, JoinRole, JoinToken, KeyDigest, NewIncarnation, ReplaceNode,
-    State,
+    Account, AuditContext, AuditedCommand, Command, EnrolNode, HostCommand, JoinRole, JoinToken, KeyDigest, NewIncarnation,
+    ReplaceNode, Role, State,
 };
 use ring_store::{Backup, BackupError, BackupSummary, Store, read_backup, restore_backup, wall_clock};
 use ring_types::{ClusterIncarnation, JoinTokenId, Name, NodeId, Span};
@@ -49,6 +49,8 @@ pub struct RestoreOptions {
     pub hosts_lost: bool,
     /// See [`NewIncarnation::drill`].
     pub drill: bool,
+    /// The opposite of [`NewIncarnation::revokes_access`].
+    pub keeps_access: bool,
     /// Without the former hosts, create a join token for each of them.
     pub invites: bool,
     /// The secret key of the cluster.
@@ -72,6 +74,8 @@ pub struct RestoreResult {
     pub images: usize,
     /// With `hosts_lost` or `drill`: one command for each other host.
     pub join_commands: Vec<String>,
+    /// The administrator who needs a new password, if the restore has revoked all access.
+    pub locked_admin: Option<Name>,
 }
 
 /// Creates a cluster with this host as the only control node from a snapshot. All checks happen before the first write. The
@@ -110,7 +114,9 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreResult, NodeError> {
         files.write_secret_key(&options.key)?;
     }
     let incarnation = incarnation(record.generation, &name, &member);
-    let begin = NewIncarnation { hosts_lost: options.hosts_lost, drill: options.drill, ..incarnation };
+    let revokes_access = !options.keeps_access;
+    let begin = NewIncarnation { hosts_lost: options.hosts_lost, drill: options.drill, revokes_access, ..incarnation };
+    let locked_admin = first_admin(&backup.state).filter(|_| revokes_access).map(|admin| admin.username.clone());
     let mut commands = vec![audited("ring cluster snapshot restore", "cluster.restore", begin)];
     let invited =
         if without_hosts && options.invites { invitations(&backup.state, &authority, &member, former) } else { Vec::new() };
@@ -125,7 +131,7 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreResult, NodeError> {
     let (summary, generation, images) = (backup.summary.clone(), record.generation, backup.state.images().count());
     restore_backup(&store_config(&options.data_dir, &record, &options.key), backup, commands, wall_clock())?;
     files.write_record(&record)?;
-    Ok(RestoreResult { summary, generation, member, continues_node: former.is_some(), images, join_commands })
+    Ok(RestoreResult { summary, generation, member, continues_node: former.is_some(), images, join_commands, locked_admin })
 }
 
 /// Stores the images of a backup of the cluster, while the control node is stopped. It blocks.
@@ -218,6 +224,10 @@ fn admission(enrol: EnrolNode, key: Option<KeyDigest>) -> Command {
     let Some(key) = key else { return Command::EnrolNode(enrol) };
     let EnrolNode { token, node, name, member, labels } = enrol;
     Command::Host(HostCommand::Replace(ReplaceNode { token, node, name, key, member, labels }))
+}
+
+pub(super) fn first_admin(state: &State) -> Option<&Account> {
+    state.users().filter(|user| user.role == Role::Admin).min_by_key(|user| user.created_at).map(AsRef::as_ref)
 }
 
 pub(super) fn incarnation(generation: ClusterIncarnation, name: &Name, member: &MemberRecord) -> NewIncarnation {

@@ -19,14 +19,14 @@ use crate::{ReadError, is_sealed};
 const MAX_REMOVED_NODES: usize = 16;
 
 /// How a mark relates to the log of the cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MarkCheck {
     /// The log has the entry, or the mark says nothing about this incarnation.
     Fits,
     /// The log no longer reaches back to the entry.
     TooOld,
     /// The cluster has lost the entry, which was committed at this time in this incarnation.
-    Lost { at: Timestamp, generation: ClusterIncarnation, removed_nodes: Vec<NodeId> },
+    Lost { at: Timestamp, generation: ClusterIncarnation },
 }
 
 /// The checksum covers the time of the entry, so equal commands differ too.
@@ -53,13 +53,22 @@ impl Replica {
         self.config.cipher.seal(&self.mark_place(), &mark.encode_to_vec())
     }
 
+    /// None for a mark that this cluster has not written.
+    fn open_mark(&self, sealed: &[u8]) -> Option<wire::AgentMark> {
+        let clear = self.config.cipher.open(&self.mark_place(), sealed).ok().filter(|_| is_sealed(sealed))?;
+        wire::AgentMark::decode(&clear[..]).ok()
+    }
+
+    pub(crate) fn removals_in_mark(&self, sealed: &[u8]) -> Option<(Vec<NodeId>, Timestamp)> {
+        let mark = self.open_mark(sealed)?;
+        let nodes = mark.removed_nodes.iter().filter_map(|id| Uuid::from_slice(id).ok()).map(NodeId);
+        Some((nodes.collect(), Timestamp(mark.entry?.at)))
+    }
+
     pub(crate) async fn check_mark(&self, sealed: &[u8]) -> Result<MarkCheck, ReadError> {
-        let clear = self.config.cipher.open(&self.mark_place(), sealed).ok().filter(|_| is_sealed(sealed));
-        let decoded = clear.and_then(|clear| wire::AgentMark::decode(&clear[..]).ok());
-        let Some(wire::AgentMark { entry: Some(mark), removed_nodes }) = decoded else { return Ok(MarkCheck::Fits) };
-        let removed_nodes = removed_nodes.iter().filter_map(|id| Uuid::from_slice(id).ok()).map(NodeId).collect();
+        let Some(mark) = self.open_mark(sealed).and_then(|mark| mark.entry) else { return Ok(MarkCheck::Fits) };
         let generation = ClusterIncarnation(mark.generation);
-        let lost = MarkCheck::Lost { at: Timestamp(mark.at), generation, removed_nodes };
+        let lost = MarkCheck::Lost { at: Timestamp(mark.at), generation };
         if generation != self.peers.generation {
             return Ok(if generation.check_control_node(self.peers.generation).is_ok() { MarkCheck::Fits } else { lost });
         }

@@ -26,7 +26,7 @@ pub(crate) fn registration() -> HostCommand {
 }
 
 fn halt() -> ring_state::Halt {
-    ring_state::Halt { node: "n1".into(), seen_at: AT, generation: ring_types::ClusterIncarnation(7), removed_nodes: vec![NODE] }
+    ring_state::Halt { node: "n1".into(), seen_at: AT, generation: ring_types::ClusterIncarnation(7) }
 }
 
 pub(crate) fn commands() -> Vec<HostCommand> {
@@ -39,12 +39,13 @@ pub(crate) fn commands() -> Vec<HostCommand> {
         HostCommand::NoteMark { id: VOLUME, version: ring_types::Revision(8), is_outdated: true },
         HostCommand::AcceptCopy { id: VOLUME, successor: Some(VOLUME) },
         HostCommand::Halt(halt()),
+        HostCommand::RemoveAgain { nodes: vec![NODE], removed_by: AT },
     ]
 }
 
 pub(crate) fn rows() -> [(&'static str, Row); 4] {
     let copy = Some(RejectedCopy { address: "192.0.2.7".into(), at: AT });
-    let host = NodeHost { key: Some(KEY), fingerprint: Some(FINGERPRINT), ledger_since: Epoch(4), copy };
+    let host = NodeHost { key: Some(KEY), fingerprint: Some(FINGERPRINT), ledger_since: Epoch(4), copy, replaced_at: None };
     let remains = Remains {
         nodes: vec![RemovedNode { id: NODE, name: name("n1"), labels: map(&[("zone", "a")]) }],
         volumes: vec![DeletedVolume { id: VOLUME, namespace: name("shop"), name: name("data"), node: NODE }],

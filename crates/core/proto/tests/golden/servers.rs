@@ -55,6 +55,7 @@ pub(crate) fn commands() -> [(&'static str, Command); 6] {
 
 pub(crate) fn rows() -> [(&'static str, Row); 7] {
     let drain = Some(Drain { since: AT, deadline: LATER, until_return: true, shutdown: true, keeps_cordon: true });
+    let host = ring_state::NodeHost { replaced_at: Some(AT), ..ring_state::NodeHost::default() };
     let info = NodeInfo { max_instances: Some(110), ..object::node().info };
     let host_suffixes = [(1, HostSuffix(7))].into();
     let spec = Arc::new(Specification { primary: spec::full().health_checks.pop(), ..spec::plain() });
@@ -65,7 +66,7 @@ pub(crate) fn rows() -> [(&'static str, Row); 7] {
             Row::Deployment(Arc::new(Deployment { spec, stopped_slots: vec![1], ..object::deployment() })),
         ),
         ("instance_as_primary", Row::Instance(Arc::new(Instance { health, primary_since: Some(AT), ..object::instance() }))),
-        ("node_shutdown", Row::Node(Arc::new(Node { drain, info, ..object::node() }))),
+        ("node_shutdown", Row::Node(Arc::new(Node { drain, info, host, ..object::node() }))),
         ("deployment_with_host_names", Row::Deployment(Arc::new(Deployment { host_suffixes, ..object::deployment() }))),
         ("instance_with_host_name", Row::Instance(Arc::new(Instance { host_suffix: Some(HostSuffix(7)), ..object::instance() }))),
         ("instance_with_lost_output", Row::Instance(Arc::new(Instance { lost_output: true, ..object::instance() }))),

@@ -27,6 +27,7 @@ impl Tx<'_> {
             HostCommand::NoteMark { id, version, is_outdated } => Ok(self.note_mark(*id, *version, *is_outdated)),
             HostCommand::AcceptCopy { id, successor } => self.accept_copy(*id, *successor),
             HostCommand::Halt(halt) => self.halt(halt),
+            HostCommand::RemoveAgain { nodes, removed_by } => self.remove_again(nodes, *removed_by),
         }
     }
 
@@ -70,11 +71,12 @@ impl Tx<'_> {
         if self.state.node(id).is_none() {
             self.recreate_node(request)?;
         }
+        let replaced_at = Some(self.at);
         // The new epoch ends the session of the former host, and the key prevents its next one.
         self.edit_node(id, |node| {
             (node.epoch, node.boot, node.member) = (node.epoch.next(), RequestId::NONE, request.member);
             node.labels.extend(request.labels.clone());
-            node.host = NodeHost { key: Some(request.key), ..NodeHost::default() };
+            node.host = NodeHost { key: Some(request.key), replaced_at, ..NodeHost::default() };
         })?;
         self.distrust_ledger(id)?;
         self.edit_drill(|drill| drill.vacant.retain(|vacant| *vacant != id));

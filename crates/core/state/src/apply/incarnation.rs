@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{Epoch, ExitOutcome, ExitStatus, Generation, InstanceState, Kind, NodeStatus, UnknownExit};
+use ring_types::{Epoch, ExitOutcome, ExitStatus, Generation, InstanceState, Kind, NodeId, NodeStatus, Timestamp, UnknownExit};
 
 use super::{CommandResult, EventSubject, Tx};
 use crate::commands::refusal::reason;
@@ -54,13 +54,17 @@ impl Tx<'_> {
         Ok(Reply::Done)
     }
 
-    /// Keeps the latest evidence.
-    pub(super) fn halt(&mut self, halt: &Halt) -> CommandResult {
-        for id in &halt.removed_nodes {
-            if self.state.node(*id).is_some() {
+    pub(super) fn remove_again(&mut self, nodes: &[NodeId], removed_by: Timestamp) -> CommandResult {
+        for id in nodes {
+            if self.state.has_forgotten_removal(*id, removed_by) {
                 self.remove_node(*id)?;
             }
         }
+        Ok(Reply::Done)
+    }
+
+    /// Keeps the latest evidence.
+    pub(super) fn halt(&mut self, halt: &Halt) -> CommandResult {
         let meta = self.meta()?;
         if meta.halt.as_ref().is_none_or(|known| halt.is_later_than(known)) {
             self.put(Row::Meta(Arc::new(ClusterMeta { halt: Some(halt.clone()), ..ClusterMeta::clone(&meta) })));

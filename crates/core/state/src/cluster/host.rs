@@ -38,6 +38,8 @@ pub struct NodeHost {
     pub ledger_since: Epoch,
     /// The latest rejected copy of the data directory.
     pub copy: Option<RejectedCopy>,
+    /// When this host has taken the place of another one.
+    pub replaced_at: Option<Timestamp>,
 }
 
 /// A host that has presented the identity of a node without being its host.
@@ -74,6 +76,8 @@ pub enum HostCommand {
     AcceptCopy { id: VolumeId, successor: Option<VolumeId> },
     /// Halts the cluster, because a host is ahead of it.
     Halt(crate::Halt),
+    /// Removes the nodes that an agent has known as removed at this time, and that a snapshot or an old copy has brought back.
+    RemoveAgain { nodes: Vec<NodeId>, removed_by: Timestamp },
 }
 
 /// The request of an agent to run a node.

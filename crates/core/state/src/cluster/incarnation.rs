@@ -41,8 +41,6 @@ pub struct Halt {
     pub seen_at: Timestamp,
     /// The incarnation of the lost entry. The next one has to be higher.
     pub generation: ClusterIncarnation,
-    /// The last nodes that were removed before the lost entry. The halt removes them again.
-    pub removed_nodes: Vec<NodeId>,
 }
 
 /// A cluster that runs beside the one whose snapshot it has. It starts no instance, run, delivery or order by itself.
@@ -96,10 +94,15 @@ impl State {
                     | Command::Hook(_)
                     | Command::UpdateMember { .. }
                     | Command::ActivateMember { .. }
-                    | Command::Host(HostCommand::Halt(_))
+                    | Command::Host(HostCommand::Halt(_) | HostCommand::RemoveAgain { .. })
                     | Command::BeginGeneration(_)
             )
         })
+    }
+
+    /// Whether this state admits a node that a lost change had removed at this time. A later replacement is a new decision.
+    pub fn has_forgotten_removal(&self, id: NodeId, removed_by: Timestamp) -> bool {
+        self.node(id).is_some_and(|node| node.host.replaced_at.is_none_or(|replaced| replaced < removed_by))
     }
 
     pub fn is_held_for_drill(&self, deployment: &Deployment) -> bool {

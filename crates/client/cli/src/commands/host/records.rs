@@ -97,6 +97,11 @@ impl Records {
         if let Some(known) = read(&self.password_file())? {
             return Ok(known);
         }
+        self.renew_password()
+    }
+
+    /// Replaces the stored password, which a user may have changed because it has leaked.
+    pub(super) fn renew_password(&self) -> Result<String, CliError> {
         let password = hex::encode(rand::random::<[u8; 16]>());
         write(&self.password_file(), &password).map(|()| password)
     }

@@ -108,6 +108,9 @@ fn given_key(setup: &Setup<'_>) -> Result<String, CliError> {
 fn restore_options(setup: &Setup<'_>, job: &mut Job) -> Result<(), CliError> {
     let location = &setup.args.location;
     job.word("--hosts-lost").secret("secret-key-file", &given_key(setup)?);
+    if setup.args.keep_access {
+        job.word("--keep-access");
+    }
     if let Some(id) = &setup.args.backup {
         job.option("backup", id);
     }
@@ -161,9 +164,10 @@ async fn log_in(setup: &Setup<'_>, host: &Host) -> Result<(), CliError> {
     let (client, request) =
         (target.client(None)?, LoginRequest { username: ADMIN.to_owned(), password: setup.records.password_or_new()? });
     let reply = match try_login(setup, &client, &request).await {
-        // The snapshot has the password of its time. The key proves that the cluster is the restored one.
+        // The restore has revoked the password, or the snapshot has an older one. The key proves that the cluster is the restored one.
         Err(CliError::Api(error)) if error.status() == Some(401) && setup.args.restore.is_some() && key == given_key(setup)? => {
-            host.say("this machine lacks the password of admin, so admin gets a new one");
+            host.say("admin gets a new password");
+            let request = LoginRequest { password: setup.records.renew_password()?, ..request };
             host.run_job(
                 "cannot set the password",
                 "ring user reset-password admin",

@@ -132,6 +132,9 @@ fn next_steps(setup: &Setup<'_>, fleet: &Fleet, own: &[Node]) -> Vec<String> {
         let ingress = own.iter().filter(|node| node.ingress);
         lines.extend(ingress.map(|node| crate::commands::ingress::dns_step(node.name.as_str(), &node.address)));
     }
+    if args.restore.is_some() && !args.keep_access {
+        lines.push("all other passwords, tokens and trust rules are revoked, so set or create those that you need".to_owned());
+    }
     if args.restore.is_some() {
         lines.push("workers with volumes wait for their data; next: ring volume restore --lost".to_owned());
     }
