@@ -1,0 +1,14 @@
+-- Runs on the copy. Saves the rows of :table, and prints the statements that return them. See return-rows.sql.
+select
+    (select format('%s.%I', relnamespace::regnamespace, relname) from pg_class where oid = :'table'::regclass) as name,
+    '/data/rows-' || :number as file,
+    (select string_agg(quote_ident(attname), ', ' order by attnum) from pg_attribute
+        where attrelid = :'table'::regclass and attnum > 0 and not attisdropped and attgenerated = '') as columns
+\gset
+
+copy (select :columns from :name) to :'file';
+
+select format(
+    E'create temp table old_%1$s as select %2$s from %3$s with no data;\n\\copy old_%1$s from %4$L\ncall pg_temp.return_rows(%5$L, %6$L, %7$L);',
+    :number, :'columns', :'name', :'file', :'name', 'old_' || :number, :'columns'
+);
