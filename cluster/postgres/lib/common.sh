@@ -2,12 +2,21 @@
 # What the scripts of this recipe share.
 set -euo pipefail
 export PGUSER=$POSTGRES_USER PGPASSWORD=$POSTGRES_PASSWORD PGCONNECT_TIMEOUT=5
+export UNARCHIVED=/data/unarchived-$PG_MAJOR
 
 say() { printf 'postgres: %s\n' "$*" >&2; }
 fail() { say "error: $*"; exit 1; }
 
 # ask HOST SQL: prints the values of the result.
 ask() { psql --no-psqlrc --quiet --no-align --tuples-only --host "$1" --dbname postgres --command "$2"; }
+
+# stored_by_patroni VERSION KEY: prints a value from etcd, and waits for it if necessary.
+stored_by_patroni() {
+    until etcdctl --endpoints 0.db-etcd:2379,1.db-etcd:2379,2.db-etcd:2379 get --print-value-only "/service/pg$1/$2" 2>/dev/null; do
+        say "waiting for db-etcd"
+        sleep 1
+    done
+}
 
 programs_for() { echo "/usr/lib/postgresql/$(<"$1/PG_VERSION")/bin"; }
 
