@@ -47,6 +47,8 @@ services:
       # A standby passes only while it confirms the commits of the primary, so no update or reboot stops the last good copy.
       health_checks:
         - {<<: *check, url: "http://localhost:8008/read-only-quorum"}
+        # A primary without a standby commits nothing.
+        - {<<: *check, type: command, command: [has-standby], interval: 5s, min_healthy_time: 0s}
 
   # Holds the lock of the primary. It has no password, so only `db` is in its network.
   db-etcd:
