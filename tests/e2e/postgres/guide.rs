@@ -23,6 +23,7 @@ fn the_guide_leads_through_a_lost_host_a_deletion_and_an_upgrade() {
     reader.replace("your-secret-key", SECRET_KEY);
     reader.follow_section("shop", PAGE, "Set it up");
     check_application(&site);
+    a_password_that_opens_nothing_fails_its_update(&site);
 
     site.servers[1].cut_power().unwrap();
     let is_missing =
@@ -32,7 +33,9 @@ fn the_guide_leads_through_a_lost_host_a_deletion_and_an_upgrade() {
     check_copies(&site);
 
     reader.follow_section("shop", PAGE, "Undo a deletion");
+    leave_an_outdated_primary(&site);
     reader.follow_section("shop", PAGE, "Upgrade");
+    assert_eq!(site.run("ring exec shop/db -- psql -U postgres -tAc 'table late'"), "1");
     check_copies(&site);
     check_application(&site);
     wait::until(IN_TIME, "a backup of the new version", || {
@@ -43,6 +46,23 @@ fn the_guide_leads_through_a_lost_host_a_deletion_and_an_upgrade() {
     reader.follow_section("shop", PAGE, "Start from the archive");
     drop(reader);
     a_failing_archive_is_a_problem(site);
+}
+
+fn a_password_that_opens_nothing_fails_its_update(site: &Site) {
+    for (variable, cause) in [("POSTGRES_PASSWORD", "has another password"), ("ARCHIVE_PASSWORD", "does not open the archive")] {
+        let apply = format!("{variable}=another ring apply compose.yaml db --wait");
+        let applied = site.laptop.shell(&site.project(), &apply).unwrap();
+        assert!(!applied.success() && format!("{applied:?}").contains(cause), "{applied:?}");
+        site.run("ring apply compose.yaml --wait");
+        check_application(site);
+    }
+}
+
+/// Its data is shut down in order, like that of the last primary.
+fn leave_an_outdated_primary(site: &Site) {
+    site.run("ring stop shop/db --slot $(ring exec shop/db -- printenv RING_SLOT)");
+    let write = ["exec", "shop/db", "--", "psql", "-U", "postgres", "-c", "create table if not exists late as select 1"];
+    wait::eventually(IN_TIME, "a write on the next primary", || site.operator.ring.ok(write).map(Some)).unwrap();
 }
 
 fn a_failing_archive_is_a_problem(mut site: Site) {
