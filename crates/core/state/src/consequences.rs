@@ -8,6 +8,7 @@ mod availability;
 mod data;
 mod hosts;
 mod jobs;
+mod members;
 mod protection;
 mod succession;
 mod writers;
@@ -42,6 +43,7 @@ pub(crate) fn of_deployments(before: &State, after: &State) -> Vec<Consequence> 
         found.extend(of_specifications(&step, &versions));
         found.extend(data::of_anonymous_volumes(&step));
         found.extend(data::of_runs(&step));
+        found.extend(members::of_fewer_members(&step));
         found.extend(availability::of_update(&step, &versions));
     }
     for new in versions.iter().copied() {

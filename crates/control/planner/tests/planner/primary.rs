@@ -148,3 +148,24 @@ fn only_a_stopped_member_beside_a_ready_one_can_be_emptied() {
     assert!(world.named_volume("data-0").id == volumes[0] && world.named_volume("data-1").id != volumes[1]);
     assert!(world.state.volume(volumes[1]).is_some(), "the former data stays");
 }
+
+#[test]
+fn fewer_replicas_keep_the_primary_and_a_majority() {
+    let losses = |world: &World, replicas| {
+        let found = world.state.consequences_of(Command::ScaleDeployment { id: world.db(), replicas }, world.now);
+        found.into_iter().filter(|one| one.harmful).map(|one| one.to_string()).collect::<String>()
+    };
+    let mut world = World::running(database("v1"), 3);
+    world.run_for(60);
+    world.report_role(2, true);
+    assert!(losses(&world, 2).contains("ring stop ns/db --slot 2"), "{}", losses(&world, 2));
+    world.attempt(Command::StopSlot { id: world.db(), slot: 2 }).unwrap();
+    world.run_for(5);
+    world.report_role(0, true);
+    assert_eq!([0, 2, 4].map(|replicas| losses(&world, replicas)), ["", "", ""]);
+    assert!(losses(&world, 1).contains("keep at least 2 replicas"));
+
+    world.apply(Command::ScaleDeployment { id: world.db(), replicas: 0 });
+    world.run_for(5);
+    assert!(losses(&world, 1).contains("1 of 3 members") && losses(&world, 3).is_empty());
+}

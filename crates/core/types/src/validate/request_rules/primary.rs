@@ -20,6 +20,9 @@ pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     if spec.update.is_some_and(|update| update.canary.is_some()) {
         fail(Rule::Ambiguous, "the primary gets all requests, so a canary would get none: remove update.canary");
     }
+    if spec.autoscale.is_some() {
+        fail(Rule::Ambiguous, "autoscaling could remove the primary, or the majority that elects it: write a number of replicas");
+    }
     if spec.stop_on_disconnect.is_some() {
         fail(Rule::Ambiguous, "stop_on_disconnect stops all instances together, in an update and without a quorum: remove it");
     }
