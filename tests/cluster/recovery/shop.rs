@@ -167,16 +167,17 @@ impl Shop {
 
     /// Replaces the control node by one from `source`. Returns the output of the restore.
     pub(crate) fn restore_control(&self, source: &str) -> Outcome {
+        self.restore_control_with(&format!("{source} --keep-access"))
+    }
+
+    pub(crate) fn restore_control_with(&self, source: &str) -> Outcome {
         let control = self.cluster.control(0);
         control.kill9().unwrap();
         fs::copy(control.data_dir().join("secret-key"), self.path("key")).unwrap();
         wipe(control.data_dir());
         let place = format!("--advertise {} --api-listen {}", control.cluster_address(), control.api());
         let key = self.path("key");
-        let line = format!(
-            "cluster snapshot restore {source} {place} --keep-access --secret-key-file {} --name c1 --no-agent",
-            key.display()
-        );
+        let line = format!("cluster snapshot restore {source} {place} --secret-key-file {} --name c1 --no-agent", key.display());
         let restored = control.cli().line(&line).unwrap();
         assert_eq!(restored.code, Some(0), "{restored:?}");
         control.start().unwrap();

@@ -22,7 +22,7 @@ use super::change_notifier::{ChangeSet, Subscription, Topic};
 use super::claim_window::{Ticket, TicketRequest};
 use super::session_context::SessionContext;
 use super::session_registry::{AgentSender, SessionGuard, SessionItem};
-use super::{claims, control_addresses, drain_on_stop, halt, ingress, log_search, network};
+use super::{claims, control_addresses, drain_on_stop, halt, ingress, log_search, network, roster};
 use crate::session_end::SessionEnd;
 
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
@@ -71,6 +71,8 @@ impl AgentSession {
     async fn run_session(&self, mut incoming: Streaming<AgentMessage>) -> Result<SessionEnd, SessionEnd> {
         let hello = self.hello(&mut incoming).await?;
         let is_checked = halt::check_marks(&self.context.store, self.node, &hello.marks).await?;
+        let rosters = roster::open(&self.context.store, &hello.rosters);
+        roster::repeat_lost_changes(&self.context.store, &rosters).await?;
         // The agent would reject the welcome message. Its registration before that would show the node as ready.
         if let Some(offered) = self.context.store.local_state().meta().map(|meta| meta.generation) {
             ClusterIncarnation(hello.generation).check_control_node(offered).map_err(SessionEnd::goodbye)?;
@@ -88,6 +90,7 @@ impl AgentSession {
             applicant.register(&self.context, info).await.map_err(|end| self.explain(end, hello.generation))?;
         let stopping = || SessionEnd::goodbye("this control node is stopping");
         crate::wait_applied(&self.context.store, revision).await.ok_or_else(stopping)?;
+        roster::confirm_nodes(&self.context.store, &rosters).await?;
         self.context.heartbeats.record(self.node, epoch, Vec::new(), None);
         if format != DataFormat::CURRENT {
             drop(turn);
@@ -127,6 +130,7 @@ impl AgentSession {
         self.send(Message::Assignments(sent.assignments.complete(&state))).await?;
         self.send_authorities(&state, &mut sent.authorities).await?;
         self.send(Message::Namespaces(log_search::namespaces(&state))).await?;
+        self.send(Message::Roster(self.context.store.roster())).await?;
         Ok(sent)
     }
 
@@ -252,17 +256,20 @@ impl AgentSession {
         let state = self.context.store.local_state();
         check_not_halted(&state)?;
         let rows = if let ChangeSet::Rows(rows) = change { Some(rows) } else { None };
-        let concerns = |decides: fn(&RowKey) -> bool| rows.as_ref().is_none_or(|rows| rows.iter().any(decides));
-        if concerns(|key| matches!(key, RowKey::Node(_))) {
+        let concerns = |decides: &dyn Fn(&RowKey) -> bool| rows.as_ref().is_none_or(|rows| rows.iter().any(decides));
+        if concerns(&|key| matches!(key, RowKey::Node(_))) {
             self.check_node_active(&state, registered.epoch)?;
         }
-        if concerns(|key| matches!(key, RowKey::Member(_))) {
+        if concerns(&|key| matches!(key, RowKey::Node(id) if *id != self.node)) {
+            self.send(Message::Roster(self.context.store.roster())).await?;
+        }
+        if concerns(&|key| matches!(key, RowKey::Member(_))) {
             self.send_control_nodes(&state).await?;
         }
-        if concerns(affects_trust) {
+        if concerns(&affects_trust) {
             self.send_authorities(&state, &mut sent.authorities).await?;
         }
-        if concerns(|key| matches!(key, RowKey::Namespace(_))) {
+        if concerns(&|key| matches!(key, RowKey::Namespace(_))) {
             self.send(Message::Namespaces(log_search::namespaces(&state))).await?;
         }
         let assignments = match &rows {

@@ -203,7 +203,14 @@ impl Inner {
                 }
             }
             RowKey::Event(deployment, _) => self.notify_deployment(before, after, *deployment),
-            RowKey::Node(id) => self.notify(Topic::Node(*id), key),
+            RowKey::Node(id) => {
+                self.notify(Topic::Node(*id), key);
+                // All agents get a new roster when a host loses its place.
+                let host_key = |state: &State| state.node(*id).map(|node| node.host.key);
+                if host_key(before).is_some() && host_key(before) != host_key(after) {
+                    self.notify(Topic::Cluster, key);
+                }
+            }
             RowKey::SlotHome(slot) => {
                 for home in [before, after].into_iter().filter_map(|state| state.slot_home(slot)) {
                     self.notify(Topic::Node(home.node), key);

@@ -7,7 +7,7 @@ use ring_types::{NodeId, RequestId};
 use crate::session_end::SessionEnd;
 
 /// An agent keeps its mark in two places.
-const MAX_MARKS: usize = 2;
+pub(super) const MAX_MARKS: usize = 2;
 
 /// Returns false if a mark is too old for a check.
 pub(super) async fn check_marks(store: &Store, node: NodeId, marks: &[Vec<u8>]) -> Result<bool, SessionEnd> {
@@ -21,17 +21,8 @@ pub(super) async fn check_marks(store: &Store, node: NodeId, marks: &[Vec<u8>]) 
                 halt(store, Halt { node, seen_at: at, generation }).await?;
             }
         }
-        repeat_removals(store, mark).await?;
     }
     Ok(is_checked)
-}
-
-/// A snapshot or an old copy still admits the nodes that were removed after it.
-async fn repeat_removals(store: &Store, mark: &[u8]) -> Result<(), SessionEnd> {
-    let Some((mut nodes, removed_by)) = store.removals_in_mark(mark) else { return Ok(()) };
-    let state = store.local_state();
-    nodes.retain(|node| state.has_forgotten_removal(*node, removed_by));
-    if nodes.is_empty() { Ok(()) } else { commit(store, HostCommand::RemoveAgain { nodes, removed_by }).await }
 }
 
 async fn halt(store: &Store, halt: Halt) -> Result<(), SessionEnd> {
@@ -47,7 +38,7 @@ async fn halt(store: &Store, halt: Halt) -> Result<(), SessionEnd> {
     commit(store, HostCommand::Halt(halt)).await
 }
 
-async fn commit(store: &Store, command: HostCommand) -> Result<(), SessionEnd> {
+pub(super) async fn commit(store: &Store, command: HostCommand) -> Result<(), SessionEnd> {
     let done = store.propose(RequestId::NONE, Command::Host(command)).await;
     let revision = done.map_err(|error| SessionEnd::goodbye(error.to_string()))?.revision;
     crate::wait_applied(store, revision).await.map(drop).ok_or_else(|| SessionEnd::goodbye("this control node is stopping"))

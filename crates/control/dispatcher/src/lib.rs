@@ -34,6 +34,7 @@ mod pending_requests;
 mod provision;
 mod removals;
 mod request_error;
+mod roster;
 mod security;
 mod service;
 mod session_context;

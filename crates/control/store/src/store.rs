@@ -161,9 +161,13 @@ impl Store {
         Box::pin(self.replica.check_mark(mark)).await
     }
 
-    /// The last nodes that were removed before a mark, and its time.
-    pub fn removals_in_mark(&self, mark: &[u8]) -> Option<(Vec<ring_types::NodeId>, ring_types::Timestamp)> {
-        self.replica.removals_in_mark(mark)
+    /// The nodes that the cluster admits. Only a control node can read the result.
+    pub fn roster(&self) -> Vec<u8> {
+        self.replica.roster()
+    }
+
+    pub fn open_roster(&self, sealed: &[u8]) -> Option<ring_state::Roster> {
+        self.replica.open_roster(sealed)
     }
 
     /// Whether another member has led since the start of this one.

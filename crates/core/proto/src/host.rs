@@ -1,13 +1,15 @@
 //! Conversion of the host of a node and its commands.
 
 use ring_state::{
-    AgentRun, DeletedVolume, Halt, HostCommand, HostFingerprint, NodeHost, Registration, RejectedCopy, Remains, RemovedNode,
-    ReplaceNode,
+    AgentRun, DeletedVolume, Halt, HostCommand, HostFingerprint, ListedNode, NodeHost, Registration, RejectedCopy, Remains,
+    RemovedNode, ReplaceNode, Roster, Standing,
 };
 
 message! {
     HostFingerprint => HostFingerprint { machine, boot, directory }
-    NodeHost => NodeHost { key, fingerprint, ledger_since, copy, replaced_at }
+    NodeHost => NodeHost { key, fingerprint, ledger_since, copy, replaced_at, standing }
+    Roster => Roster { generation, at, nodes }
+    ListedNode => ListedNode { id, key }
     RejectedCopy => RejectedCopy { address, at }
     Halt => Halt { node, seen_at, generation }
     AgentRun => AgentRun { id, closed }
@@ -18,12 +20,16 @@ message! {
     DeletedVolume => DeletedVolume { id, namespace, name, node }
 }
 
+enumeration! {
+    Standing => Standing { Unconfirmed, Confirmed }
+}
+
 oneof! {
     HostCommand => HostCommand in host_command {
-        values { Register, Replace, Halt }
+        values { Register, Replace, Halt, RepeatLostChanges }
         records {
             NoteCopy { node, address }, DeleteEmptyVolume { id, force }, NoteMark { id, version, is_outdated },
-            AcceptCopy { id, successor }, RemoveAgain { nodes, removed_by }
+            AcceptCopy { id, successor }, ConfirmNodes {}
         }
         tuples {}
     }

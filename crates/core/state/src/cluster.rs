@@ -7,3 +7,4 @@ pub(crate) mod incarnation;
 pub(crate) mod node_change;
 pub(crate) mod outage;
 pub(crate) mod remains;
+pub(crate) mod roster;

@@ -27,6 +27,7 @@ pub use cluster::incarnation::{Drill, Halt, MEMBER_ID_STEP, NewIncarnation};
 pub use cluster::node_change::{NodeChange, NodeUpdate};
 pub use cluster::outage::{LostRuntime, RuntimeOutage};
 pub use cluster::remains::{DeletedVolume, Remains, RemovedNode};
+pub use cluster::roster::{ListedNode, LostChange, Roster, Standing};
 
 pub use commands::action::Action;
 pub use commands::command::{ApplyConfig, ApplyDeployment, Bootstrap, Command, EnrolMember, EnrolNode, Entry, PlainCommand};

@@ -2,12 +2,12 @@
 
 use crate::common;
 use crate::common::{World, job, join_token, name, worker};
-use ring_state::{Action, Command, EnrolMember, Halt, HostCommand, MemberState, NewIncarnation, RefusalCode, ReplaceNode, Reply};
+use ring_state::{Action, Command, EnrolMember, Halt, HostCommand, MemberState, NewIncarnation, RefusalCode, Reply};
 use ring_types::{
     ClusterIncarnation, Epoch, ExitOutcome, Generation, InstanceState, MemberId, Schedule, Specification, Timestamp, UnknownExit,
 };
 
-fn second() -> ClusterIncarnation {
+pub(crate) fn second() -> ClusterIncarnation {
     ClusterIncarnation::FIRST.after(7)
 }
 
@@ -15,7 +15,7 @@ fn begin(world: &mut World, generation: ClusterIncarnation, member: u64) -> Repl
     world.run(Command::BeginGeneration(incarnation(generation, member)))
 }
 
-fn incarnation(generation: ClusterIncarnation, member: u64) -> NewIncarnation {
+pub(crate) fn incarnation(generation: ClusterIncarnation, member: u64) -> NewIncarnation {
     NewIncarnation {
         generation,
         member: MemberId(member),
@@ -130,15 +130,4 @@ fn a_halt_refuses_changes_and_keeps_its_latest_evidence_until_a_new_incarnation(
     assert_eq!(world.run(Command::BeginGeneration(begin)), Reply::Done);
     assert!(!world.state.is_removed_member(MemberId(2)) && world.state.halt().is_none());
     assert!(!matches!(world.run(create()), Reply::Refused(_)));
-}
-
-#[test]
-fn a_forgotten_removal_is_repeated_unless_a_host_has_replaced_the_node_since() {
-    let mut world = World::new();
-    let [removed, replaced] = [1, 2].map(|number| world.node(number));
-    let removed_by = world.state.clock();
-    let replace = ReplaceNode { token: None, node: replaced, name: name("n2"), key: [7; 32], member: None, labels: [].into() };
-    world.run(Command::Host(HostCommand::Replace(replace)));
-    world.run(Command::Host(HostCommand::RemoveAgain { nodes: vec![removed, replaced], removed_by }));
-    assert_eq!(world.state.nodes().map(|node| node.id).collect::<Vec<_>>(), [replaced]);
 }

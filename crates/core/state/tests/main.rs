@@ -19,5 +19,6 @@ mod plain;
 mod refusals;
 mod releases;
 mod requests;
+mod rosters;
 mod webhooks;
 mod workload_data;

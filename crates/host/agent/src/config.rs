@@ -85,7 +85,7 @@ pub struct HostProcess {
     pub shutdown: CancellationToken,
     /// A file that can have a longer time for the moves of that shutdown.
     pub planned_reboot: Option<PathBuf>,
-    /// A file outside the data directory, for a mark that stays when only this directory is restored.
+    /// A file outside the data directory, for a mark that stays when only this directory is restored. The roster is beside it.
     pub second_mark: Option<PathBuf>,
     /// Starts the process that thaws an instance if the agent dies during a pause. Without it, the next agent does that.
     pub thaw_guard_command: Vec<std::ffi::OsString>,

@@ -171,7 +171,8 @@ impl Sessions {
             fingerprint: self.runs.fingerprint.map(|fingerprint| fingerprint.to_wire()),
             earlier_runs: self.runs.earlier().map(|run| run.to_wire()).collect(),
             generation: self.incarnation.known.0,
-            marks: self.marks.all(),
+            marks: self.marks.entry.all(),
+            rosters: self.marks.roster.all(),
         }
     }
 

@@ -1,22 +1,23 @@
 //! A mark names one log entry. An agent keeps the last one that it has received, and shows it in its next session.
 //!
 //! An index alone proves nothing, because a restored leader uses the same indexes again. Marks are encrypted, so that an agent
-//! cannot invent one and halt the cluster.
+//! cannot invent one and halt the cluster. The same holds for its [`Roster`].
 
 use openraft::{EntryPayload, RaftLogReader};
 use prost::Message;
+use ring_proto::Wire;
 use ring_proto::raft::v1 as wire;
-use ring_types::{ClusterIncarnation, NodeId, Timestamp};
+use ring_state::Roster;
+use ring_types::{ClusterIncarnation, Timestamp};
 use tokio::time::Instant;
-use uuid::Uuid;
 
 use crate::raft::replica::Replica;
 use crate::request::retry::{AttemptError, CurrentLeader};
 use crate::transport::peers::Client;
 use crate::{ReadError, is_sealed};
 
-/// The number of removed nodes that a mark names. Each heartbeat carries the mark, so the list is short.
-const MAX_REMOVED_NODES: usize = 16;
+const MARK: &[u8] = b"mark";
+const ROSTER: &[u8] = b"roster";
 
 /// How a mark relates to the log of the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,37 +37,38 @@ pub(crate) fn mark_of(index: u64, entry: &[u8], at: Timestamp) -> wire::Mark {
 
 impl Replica {
     /// Two clusters can have the same key.
-    fn mark_place(&self) -> Vec<u8> {
-        [b"mark", &self.config.cluster.0.as_bytes()[..]].concat()
+    fn place(&self, purpose: &[u8]) -> Vec<u8> {
+        [purpose, &self.config.cluster.0.as_bytes()[..]].concat()
+    }
+
+    fn seal_for_agent(&self, purpose: &[u8], message: &impl Message) -> Vec<u8> {
+        self.config.cipher.seal(&self.place(purpose), &message.encode_to_vec())
+    }
+
+    /// None for a value that this cluster has not written.
+    fn open_from_agent<M: Message + Default>(&self, purpose: &[u8], sealed: &[u8]) -> Option<M> {
+        let clear = self.config.cipher.open(&self.place(purpose), sealed).ok().filter(|_| is_sealed(sealed))?;
+        M::decode(&clear[..]).ok()
     }
 
     /// Empty until this process has applied a command. The mark of a drill would halt the real cluster.
     pub(crate) fn mark(&self) -> Vec<u8> {
+        let Some(mark) = self.view.mark().filter(|_| self.view.state().drill().is_none()) else { return Vec::new() };
+        self.seal_for_agent(MARK, &wire::Mark { generation: self.peers.generation.0, ..mark })
+    }
+
+    /// Empty in a drill, whose removals must not reach the real cluster.
+    pub(crate) fn roster(&self) -> Vec<u8> {
         let state = self.view.state();
-        let Some(mark) = self.view.mark().filter(|_| state.drill().is_none()) else { return Vec::new() };
-        // A host can have continued as a removed node.
-        let removed = state.removed_nodes().iter().rev().filter(|node| state.node(node.id).is_none());
-        let mark = wire::AgentMark {
-            entry: Some(wire::Mark { generation: self.peers.generation.0, ..mark }),
-            removed_nodes: removed.take(MAX_REMOVED_NODES).map(|node| node.id.0.as_bytes().to_vec().into()).collect(),
-        };
-        self.config.cipher.seal(&self.mark_place(), &mark.encode_to_vec())
+        if state.drill().is_some() { Vec::new() } else { self.seal_for_agent(ROSTER, &state.roster().to_wire()) }
     }
 
-    /// None for a mark that this cluster has not written.
-    fn open_mark(&self, sealed: &[u8]) -> Option<wire::AgentMark> {
-        let clear = self.config.cipher.open(&self.mark_place(), sealed).ok().filter(|_| is_sealed(sealed))?;
-        wire::AgentMark::decode(&clear[..]).ok()
-    }
-
-    pub(crate) fn removals_in_mark(&self, sealed: &[u8]) -> Option<(Vec<NodeId>, Timestamp)> {
-        let mark = self.open_mark(sealed)?;
-        let nodes = mark.removed_nodes.iter().filter_map(|id| Uuid::from_slice(id).ok()).map(NodeId);
-        Some((nodes.collect(), Timestamp(mark.entry?.at)))
+    pub(crate) fn open_roster(&self, sealed: &[u8]) -> Option<Roster> {
+        Roster::from_wire(self.open_from_agent(ROSTER, sealed)?).ok()
     }
 
     pub(crate) async fn check_mark(&self, sealed: &[u8]) -> Result<MarkCheck, ReadError> {
-        let Some(mark) = self.open_mark(sealed).and_then(|mark| mark.entry) else { return Ok(MarkCheck::Fits) };
+        let Some(mark) = self.open_from_agent::<wire::Mark>(MARK, sealed) else { return Ok(MarkCheck::Fits) };
         let generation = ClusterIncarnation(mark.generation);
         let lost = MarkCheck::Lost { at: Timestamp(mark.at), generation };
         if generation != self.peers.generation {

@@ -39,13 +39,18 @@ pub(crate) fn commands() -> Vec<HostCommand> {
         HostCommand::NoteMark { id: VOLUME, version: ring_types::Revision(8), is_outdated: true },
         HostCommand::AcceptCopy { id: VOLUME, successor: Some(VOLUME) },
         HostCommand::Halt(halt()),
-        HostCommand::RemoveAgain { nodes: vec![NODE], removed_by: AT },
+        HostCommand::RepeatLostChanges(ring_state::Roster {
+            generation: halt().generation,
+            at: AT,
+            nodes: vec![ring_state::ListedNode { id: NODE, key: Some(KEY) }],
+        }),
+        HostCommand::ConfirmNodes {},
     ]
 }
 
 pub(crate) fn rows() -> [(&'static str, Row); 4] {
     let copy = Some(RejectedCopy { address: "192.0.2.7".into(), at: AT });
-    let host = NodeHost { key: Some(KEY), fingerprint: Some(FINGERPRINT), ledger_since: Epoch(4), copy, replaced_at: None };
+    let host = NodeHost { key: Some(KEY), fingerprint: Some(FINGERPRINT), ledger_since: Epoch(4), copy, ..NodeHost::default() };
     let remains = Remains {
         nodes: vec![RemovedNode { id: NODE, name: name("n1"), labels: map(&[("zone", "a")]) }],
         volumes: vec![DeletedVolume { id: VOLUME, namespace: name("shop"), name: name("data"), node: NODE }],

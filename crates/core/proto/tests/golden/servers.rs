@@ -55,7 +55,11 @@ pub(crate) fn commands() -> [(&'static str, Command); 6] {
 
 pub(crate) fn rows() -> [(&'static str, Row); 7] {
     let drain = Some(Drain { since: AT, deadline: LATER, until_return: true, shutdown: true, keeps_cordon: true });
-    let host = ring_state::NodeHost { replaced_at: Some(AT), ..ring_state::NodeHost::default() };
+    let host = ring_state::NodeHost {
+        replaced_at: Some(AT),
+        standing: Some(ring_state::Standing::Unconfirmed),
+        ..ring_state::NodeHost::default()
+    };
     let info = NodeInfo { max_instances: Some(110), ..object::node().info };
     let host_suffixes = [(1, HostSuffix(7))].into();
     let spec = Arc::new(Specification { primary: spec::full().health_checks.pop(), ..spec::plain() });

@@ -27,7 +27,8 @@ impl Tx<'_> {
             HostCommand::NoteMark { id, version, is_outdated } => Ok(self.note_mark(*id, *version, *is_outdated)),
             HostCommand::AcceptCopy { id, successor } => self.accept_copy(*id, *successor),
             HostCommand::Halt(halt) => self.halt(halt),
-            HostCommand::RemoveAgain { nodes, removed_by } => self.remove_again(nodes, *removed_by),
+            HostCommand::RepeatLostChanges(roster) => self.repeat_lost_changes(roster),
+            HostCommand::ConfirmNodes {} => self.confirm_nodes(),
         }
     }
 
@@ -53,6 +54,7 @@ impl Tx<'_> {
         let has_moved = machines.is_some_and(|(before, now)| before.machine != now.machine);
         self.edit_node(node.id, |node| {
             node.host.fingerprint = request.fingerprint;
+            node.host.confirm();
             // This host was reported as a copy while it waited.
             node.host.copy.take_if(|_| has_moved);
         })?;
@@ -71,16 +73,23 @@ impl Tx<'_> {
         if self.state.node(id).is_none() {
             self.recreate_node(request)?;
         }
-        let replaced_at = Some(self.at);
-        // The new epoch ends the session of the former host, and the key prevents its next one.
         self.edit_node(id, |node| {
-            (node.epoch, node.boot, node.member) = (node.epoch.next(), RequestId::NONE, request.member);
+            node.member = request.member;
             node.labels.extend(request.labels.clone());
-            node.host = NodeHost { key: Some(request.key), replaced_at, ..NodeHost::default() };
         })?;
-        self.distrust_ledger(id)?;
+        self.change_host(id, NodeHost { key: Some(request.key), replaced_at: Some(self.at), ..NodeHost::default() })?;
         self.edit_drill(|drill| drill.vacant.retain(|vacant| *vacant != id));
         Ok(Reply::Node(id, self.node(id)?.name.clone()))
+    }
+
+    /// The new epoch ends the session of the former host, and the key prevents its next one.
+    pub(super) fn change_host(&mut self, id: NodeId, host: NodeHost) -> Result<(), RefusalReason> {
+        self.edit_node(id, |node| {
+            node.epoch = node.epoch.next();
+            node.boot = RequestId::NONE;
+            node.host = host;
+        })?;
+        self.distrust_ledger(id)
     }
 
     /// Creates a removed node again. Its instances ended with the removal, but their processes may still run on the host.
@@ -191,7 +200,7 @@ impl Tx<'_> {
         }
     }
 
-    fn edit_node(&mut self, id: NodeId, edit: impl FnOnce(&mut Node)) -> CommandResult {
+    pub(super) fn edit_node(&mut self, id: NodeId, edit: impl FnOnce(&mut Node)) -> CommandResult {
         let mut node = Node { version: self.revision, ..Node::clone(&*self.node(id)?) };
         edit(&mut node);
         self.put(Row::Node(Arc::new(node)));

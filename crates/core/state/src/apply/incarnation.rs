@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use ring_types::{Epoch, ExitOutcome, ExitStatus, Generation, InstanceState, Kind, NodeId, NodeStatus, Timestamp, UnknownExit};
+use ring_types::{Epoch, ExitOutcome, ExitStatus, Generation, InstanceState, Kind, NodeStatus, UnknownExit};
 
 use super::{CommandResult, EventSubject, Tx};
 use crate::commands::refusal::reason;
 use crate::{
-    ClusterMeta, Deployment, Drill, EventKind, EventLevel, Halt, Instance, Member, MemberState, NewIncarnation, Node, Reply, Row,
+    ClusterMeta, Deployment, Drill, EventKind, EventLevel, Halt, Instance, LostChange, Member, MemberState, NewIncarnation, Node,
+    NodeHost, RefusalReason, Reply, Roster, Row, Standing,
 };
 
 /// Added to epochs and generations for each incarnation, so that they exceed all values of the previous incarnation. No instance changes that often,
@@ -41,6 +42,7 @@ impl Tx<'_> {
         if request.revokes_access {
             self.revoke_all_access()?;
         }
+        self.doubt_nodes(request)?;
         // A copy that is restored a second time skips the incarnation of its first restore, which agents have seen.
         self.supersede_assignments(INCARNATION_GAP * (request.generation.number() - meta.generation.number()));
         self.skip_restored_times();
@@ -54,11 +56,36 @@ impl Tx<'_> {
         Ok(Reply::Done)
     }
 
-    pub(super) fn remove_again(&mut self, nodes: &[NodeId], removed_by: Timestamp) -> CommandResult {
-        for id in nodes {
-            if self.state.has_forgotten_removal(*id, removed_by) {
-                self.remove_node(*id)?;
+    /// The user runs the recovery on the host of `request.member`, so that one needs no witness.
+    fn doubt_nodes(&mut self, request: &NewIncarnation) -> Result<(), RefusalReason> {
+        for node in self.state.nodes().cloned().collect::<Vec<_>>() {
+            let is_in_doubt = request.revokes_access && node.member != Some(request.member);
+            let standing = if is_in_doubt { Standing::Unconfirmed } else { Standing::Confirmed };
+            self.edit_node(node.id, |node| node.host.standing = Some(standing))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn repeat_lost_changes(&mut self, roster: &Roster) -> CommandResult {
+        for change in self.state.lost_changes(roster) {
+            match change {
+                LostChange::Removed(id) => self.remove_node(id).map(drop)?,
+                LostChange::Replaced(id, key) => {
+                    // A later roster can still show a further change.
+                    let standing = self.node(id)?.host.standing;
+                    self.change_host(
+                        id,
+                        NodeHost { key: Some(key), replaced_at: Some(roster.at), standing, ..NodeHost::default() },
+                    )?;
+                }
             }
+        }
+        Ok(Reply::Done)
+    }
+
+    pub(super) fn confirm_nodes(&mut self) -> CommandResult {
+        for id in self.state.nodes().map(|node| node.id).collect::<Vec<_>>() {
+            self.edit_node(id, |node| node.host.confirm())?;
         }
         Ok(Reply::Done)
     }

@@ -8,7 +8,7 @@ use ring_types::{
 };
 
 use crate::commands::refusal::reason;
-use crate::{Node, RefusalReason, State, Table};
+use crate::{Node, RefusalReason, Roster, Standing, State, Table};
 
 /// A rejected copy counts as a problem of the node for this time. The copy stops, so no later event could end the problem.
 const COPY_SHOWN_FOR: Span = Span::seconds(24 * 3600);
@@ -40,6 +40,8 @@ pub struct NodeHost {
     pub copy: Option<RejectedCopy>,
     /// When this host has taken the place of another one.
     pub replaced_at: Option<Timestamp>,
+    /// None if the host has joined in this incarnation.
+    pub standing: Option<Standing>,
 }
 
 /// A host that has presented the identity of a node without being its host.
@@ -76,8 +78,10 @@ pub enum HostCommand {
     AcceptCopy { id: VolumeId, successor: Option<VolumeId> },
     /// Halts the cluster, because a host is ahead of it.
     Halt(crate::Halt),
-    /// Removes the nodes that an agent has known as removed at this time, and that a snapshot or an old copy has brought back.
-    RemoveAgain { nodes: Vec<NodeId>, removed_by: Timestamp },
+    /// Removes and replaces nodes again, as the roster of an agent shows it.
+    RepeatLostChanges(Roster),
+    /// An admitted agent has shown its roster from before the restore, so the remaining nodes were not removed.
+    ConfirmNodes {},
 }
 
 /// The request of an agent to run a node.
@@ -143,6 +147,9 @@ impl Node {
     pub(crate) fn admit(&self, request: &Registration) -> Result<LedgerState, RefusalReason> {
         if !self.accepts_key(&request.key) {
             return Err(reason!(NodeReplaced, node = self.name));
+        }
+        if self.needs_confirmation() {
+            return Err(reason!(NodeUnconfirmed, node = self.name));
         }
         let Some(known) = self.host.fingerprint.filter(|_| self.boot != request.run) else { return Ok(LedgerState::Complete) };
         let is_silent = self.status != NodeStatus::Ready;

@@ -94,15 +94,10 @@ impl State {
                     | Command::Hook(_)
                     | Command::UpdateMember { .. }
                     | Command::ActivateMember { .. }
-                    | Command::Host(HostCommand::Halt(_) | HostCommand::RemoveAgain { .. })
+                    | Command::Host(HostCommand::Halt(_) | HostCommand::RepeatLostChanges(_))
                     | Command::BeginGeneration(_)
             )
         })
-    }
-
-    /// Whether this state admits a node that a lost change had removed at this time. A later replacement is a new decision.
-    pub fn has_forgotten_removal(&self, id: NodeId, removed_by: Timestamp) -> bool {
-        self.node(id).is_some_and(|node| node.host.replaced_at.is_none_or(|replaced| replaced < removed_by))
     }
 
     pub fn is_held_for_drill(&self, deployment: &Deployment) -> bool {

@@ -238,9 +238,9 @@ impl ImageCommand {
 impl HostCommand {
     fn properties(&self) -> Properties<'_> {
         let (access, objects) = match self {
-            Self::Register(_) | Self::NoteCopy { .. } | Self::Halt(_) => (Unchanged, Objects::None),
+            Self::Register(_) | Self::NoteCopy { .. } | Self::Halt(_) | Self::ConfirmNodes {} => (Unchanged, Objects::None),
             // The reply names the replaced node.
-            Self::Replace(_) | Self::RemoveAgain { .. } => (Revoked, Objects::None),
+            Self::Replace(_) | Self::RepeatLostChanges(_) => (Revoked, Objects::None),
             Self::DeleteEmptyVolume { id, .. } => (Unchanged, Objects::Volume(*id)),
             Self::NoteMark { .. } => (Unchanged, Objects::None),
             Self::AcceptCopy { id, .. } => (Unchanged, Objects::Volume(*id)),

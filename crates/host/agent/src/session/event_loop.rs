@@ -227,11 +227,11 @@ impl SessionLoop {
         };
         match message {
             Some(Theirs::Heartbeat(reply)) => {
-                self.marks.remember(&reply.mark);
+                self.marks.entry.remember(&reply.mark);
                 self.heartbeats.record_reply(&reply, &self.context.last_heartbeat);
             }
             Some(Theirs::Assignments(message)) => {
-                self.marks.save(&message.mark);
+                self.marks.entry.save(&message.mark);
                 let assigned = wire::read_assignments(message)
                     .map_err(|reason| SessionEnd::Disconnected(format!("unreadable assignments: {reason}")))?;
                 tracing::debug!(revision = %assigned.revision, complete = assigned.complete, named = assigned.listed.len(), "assignments");
@@ -263,6 +263,7 @@ impl SessionLoop {
             }
             Some(Theirs::Authorities(now)) => self.connector.update_authorities(&now.fingerprints, now.confirm),
             Some(Theirs::ControlNodes(nodes)) => addresses.learn(&nodes.addresses),
+            Some(Theirs::Roster(roster)) => self.marks.roster.save(&roster),
             Some(Theirs::Namespaces(all)) => self.context.disks.archive.set_namespaces(all),
             Some(Theirs::LogCredit(credit)) => {
                 self.logs.credit(credit.stream, credit.messages);

@@ -1,4 +1,5 @@
-//! The mark of the last log entry that this agent has heard of. With it, a control node notices that it runs from an old copy.
+//! What this agent knows about the history of the cluster: the mark of the last log entry, with which a control node notices that
+//! it runs from an old copy, and the roster, with which it repeats lost removals of nodes. Both are encrypted.
 
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -8,11 +9,26 @@ use tokio::sync::watch;
 
 use crate::config::AgentConfig;
 
-pub(super) struct Marks(watch::Sender<Vec<Vec<u8>>>);
+pub(super) struct Marks {
+    pub(super) entry: Kept,
+    pub(super) roster: Kept,
+}
 
 impl Marks {
     pub(super) fn load(config: &AgentConfig) -> Self {
-        let files: Vec<PathBuf> = [config.data_dir.join("mark")].into_iter().chain(config.host.second_mark.clone()).collect();
+        let kept = |name: &str| {
+            let second = config.host.second_mark.as_ref().map(|path| path.with_extension(name));
+            Kept::load([config.data_dir.join(name)].into_iter().chain(second).collect())
+        };
+        Self { entry: kept("mark"), roster: kept("roster") }
+    }
+}
+
+/// One value in several files, which differ after a user has restored one of them.
+pub(super) struct Kept(watch::Sender<Vec<Vec<u8>>>);
+
+impl Kept {
+    fn load(files: Vec<PathBuf>) -> Self {
         let (marks, mut changes) = watch::channel(files.iter().flat_map(std::fs::read).collect::<Vec<_>>());
         // A slow disk must not delay the session. A mark that a crash loses only leaves an older one.
         tokio::spawn(async move {
@@ -20,7 +36,7 @@ impl Marks {
                 let (files, mark) = (files.clone(), changes.borrow_and_update().last().cloned().unwrap_or_default());
                 let save = move || {
                     for error in files.iter().filter_map(|file| write(file, &mark).err()) {
-                        tracing::debug!(%error, "cannot save the mark of the assignments");
+                        tracing::debug!(%error, "cannot save a mark of the cluster");
                     }
                 };
                 let _ = tokio::task::spawn_blocking(save).await;

@@ -420,6 +420,9 @@ reasons! {
     1700 ClusterHalted { node } Conflict
         "the cluster runs from an old copy of its data, which lacks changes that node '{node}' has seen, so it changes nothing; \
          run `ring cluster recover` on a control node";
+    1701 NodeUnconfirmed { node } Invalid
+        "the cluster was restored, and no other host confirms that node '{node}' was not removed since; to admit it with its \
+         data, run `ring host add ADDRESS --replace {node}`";
 
     1800 NoSuchSlot { deployment, slot } Invalid
         "deployment '{deployment}' has no slot {slot}; only workers have slots, and `ring ps -o wide` shows them";

@@ -1,0 +1,83 @@
+//! The list of nodes that each agent keeps. A restored state still admits the hosts that were removed or replaced after its copy,
+//! and only the agents know better. See docs/design/raft.md#old-copies.
+
+use std::collections::HashMap;
+
+use ring_types::{ClusterIncarnation, NodeId, NodeStatus, Timestamp};
+
+use crate::{KeyDigest, Node, NodeHost, State};
+
+/// All nodes that the cluster admitted at one time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Roster {
+    pub generation: ClusterIncarnation,
+    pub at: Timestamp,
+    pub nodes: Vec<ListedNode>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ListedNode {
+    pub id: NodeId,
+    /// See [`crate::NodeHost::key`].
+    pub key: Option<KeyDigest>,
+}
+
+/// Whether a host that a restored copy names still belongs to the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Standing {
+    /// Only the copy says so.
+    Unconfirmed,
+    /// It ran at the restore, or an agent or the user knew of no removal.
+    Confirmed,
+}
+
+/// A change that a roster proves, and that the state lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LostChange {
+    Removed(NodeId),
+    Replaced(NodeId, KeyDigest),
+}
+
+impl NodeHost {
+    pub(crate) fn confirm(&mut self) {
+        self.standing = self.standing.and(Some(Standing::Confirmed));
+    }
+}
+
+impl Node {
+    /// A host that was removed is usually off during the restore, and can return much later.
+    pub(crate) fn needs_confirmation(&self) -> bool {
+        self.host.standing == Some(Standing::Unconfirmed) && self.status == NodeStatus::Lost
+    }
+
+    fn has_host_since(&self) -> Timestamp {
+        self.host.replaced_at.unwrap_or(self.joined_at)
+    }
+}
+
+impl State {
+    pub fn roster(&self) -> Roster {
+        let nodes = self.nodes().map(|node| ListedNode { id: node.id, key: node.host.key }).collect();
+        Roster { generation: self.incarnation(), at: self.clock(), nodes }
+    }
+
+    pub fn lost_changes(&self, roster: &Roster) -> Vec<LostChange> {
+        let keys: HashMap<_, _> = roster.nodes.iter().map(|node| (node.id, node.key)).collect();
+        let is_known_to_roster = |node: &Node| {
+            // An old control node can continue alone, and never hears of the hosts that join this incarnation.
+            let is_same_history = roster.generation == self.incarnation() || node.host.standing.is_some();
+            is_same_history && node.has_host_since() < roster.at
+        };
+        let lost_change = |node: &Node| match keys.get(&node.id) {
+            None => Some(LostChange::Removed(node.id)),
+            Some(Some(key)) if node.host.key != Some(*key) => Some(LostChange::Replaced(node.id, *key)),
+            Some(_) => None,
+        };
+        self.nodes().filter(|node| is_known_to_roster(node)).filter_map(|node| lost_change(node)).collect()
+    }
+
+    /// Whether the agent that shows this roster can speak for nodes that nothing has confirmed yet.
+    pub fn is_confirmed_by(&self, roster: &Roster) -> bool {
+        roster.generation != self.incarnation() && self.nodes().any(|node| node.host.standing == Some(Standing::Unconfirmed))
+    }
+}
