@@ -107,3 +107,56 @@ fn an_agent_of_the_real_cluster_does_not_follow_a_drill() {
     assert!(shop.cluster.agent(0).exited().unwrap().is_none());
     assert_eq!(shop.ask("?").unwrap().0, "1");
 }
+
+#[test]
+fn a_removed_host_does_not_return_with_a_snapshot() {
+    for has_witness in [true, false] {
+        let Some(shop) = Shop::start(2, json!({ "mode": "live" })) else { return };
+        let (witness, removed) = (shop.holder(), shop.other_node());
+        shop.save_snapshot();
+        let roster = || fs::read(witness.data_dir().join("agent/roster")).unwrap();
+        let before = roster();
+        removed.kill9().unwrap();
+        shop.ok(&format!("node remove {}", removed.name()));
+        wait::until(IN_TIME, "the new roster", || roster() != before).unwrap();
+        let snapshot = shop.path("snapshot").display().to_string();
+        if has_witness {
+            shop.restore_control_with(&snapshot);
+            shop.cluster.control(0).wait_log("the agent's session is open", IN_TIME).unwrap();
+            removed.start().unwrap();
+            assert_eq!(removed.wait_exit(IN_TIME).unwrap().code(), Some(6));
+        } else {
+            witness.kill9().unwrap();
+            shop.restore_control_with(&format!("{snapshot} --hosts-lost"));
+            removed.start().unwrap();
+            removed.wait_log("no other host confirms", IN_TIME).unwrap();
+        }
+    }
+}
+
+#[test]
+fn the_alert_for_a_dead_host_begins_with_its_database_and_names_the_remedy() {
+    let Some(shop) = Shop::start(2, json!({ "mode": "live" })) else { return };
+    let mut database = shop.database(json!({ "mode": "live" }));
+    database["volumes"][1]["backup"] = json!("none");
+    shop.ok(&shop.apply_line(database).replace("--detach", "--wait"));
+    shop.wait_rows("");
+    shop.write("1");
+    shop.back_up("");
+    let (chat, holder) = (WebhookReceiver::chat("text", &Default::default()), shop.holder());
+    shop.ok(&format!("webhook create {} --format slack", chat.url()));
+    holder.kill9().unwrap();
+    shop.crash_database();
+
+    let find = || Ok(chat.texts().into_iter().find(|text| text.contains("DOWN ")));
+    let alert = wait::eventually(2 * IN_TIME, "the alert", find).unwrap();
+    let first_line = alert.lines().next().unwrap();
+    assert!(first_line.contains(holder.name()) && first_line.contains("test/db is down"), "{alert}");
+    assert_eq!(alert.matches("DOWN ").count(), 1, "{alert}");
+    for command in alert.split('`').filter_map(|part| part.strip_prefix("ring ")) {
+        let consent = if command.starts_with("start") { "--accept starts-empty" } else { "--yes" };
+        shop.ok(&format!("{command} {consent}"));
+    }
+    assert_eq!(shop.wait_rows("1"), "", "the cache has no backup");
+    assert!(!shop.ok("status").contains("restore --lost"));
+}

@@ -11,8 +11,24 @@ const MAX_NAMED: usize = 5;
 
 pub(super) struct Stranded<'a> {
     node: &'a Node,
-    /// By the name of the worker: the time of the data that its backups have. None if a volume has no backup.
-    workers: BTreeMap<String, Option<Timestamp>>,
+    /// By the name of the worker.
+    workers: BTreeMap<String, Protection>,
+}
+
+/// What the backups have of the data of one slot.
+struct Protection {
+    /// The oldest of the last backups of its volumes.
+    backup: Option<Timestamp>,
+    /// A volume or folder has no backup.
+    has_gap: bool,
+}
+
+impl Protection {
+    fn of(state: &State, worker: &Deployment, slot: u32) -> Self {
+        let backups: Vec<_> = state.slot_volumes(worker, slot).map(|volume| volume.backups.as_ref()?.success_at).collect();
+        let backup = backups.iter().flatten().min().copied();
+        Self { backup, has_gap: backup.is_none() || backups.contains(&None) || state.home_node(worker, slot).is_some() }
+    }
 }
 
 impl<'a> Stranded<'a> {
@@ -27,8 +43,7 @@ impl<'a> Stranded<'a> {
             };
             let Some(worker) = state.deployment(instance.deployment).filter(is_down) else { continue };
             if state.data_node(worker, instance.slot) == Some(node.id) {
-                let backups = state.slot_volumes(worker, instance.slot).map(|volume| volume.backups.as_ref()?.success_at);
-                workers.insert(Subject::of(worker).to_string(), backups.min().flatten());
+                workers.insert(Subject::of(worker).to_string(), Protection::of(state, worker, instance.slot));
             }
         }
         (!workers.is_empty()).then_some(Self { node, workers })
@@ -45,7 +60,8 @@ impl<'a> Stranded<'a> {
     }
 
     pub(super) fn backups(&self) -> String {
-        let describe = |(name, backup): (&String, &Option<Timestamp>)| match backup {
+        let describe = |(name, data): (&String, &Protection)| match data.backup {
+            Some(at) if data.has_gap => format!("{name} has its data there, and for a part a backup of {}", at.whole_seconds()),
             Some(at) => format!("{name} has its data there, and a backup of {}", at.whole_seconds()),
             None => format!("{name} has its data there, and no backup"),
         };
@@ -55,8 +71,8 @@ impl<'a> Stranded<'a> {
     /// The return of the host comes first, because each other way loses data.
     pub(super) fn next_step(&self) -> String {
         let declare = (self.node.status != NodeStatus::Lost).then(|| format!("`ring node lost {}`", self.node.name));
-        let restore = self.workers.values().any(Option::is_some).then(|| "`ring volume restore --lost`".to_owned());
-        let without_backup = self.workers.iter().filter(|(_, backup)| backup.is_none()).take(MAX_NAMED);
+        let restore = self.workers.values().any(|data| data.backup.is_some()).then(|| "`ring volume restore --lost`".to_owned());
+        let without_backup = self.workers.iter().filter(|(_, data)| data.has_gap).take(MAX_NAMED);
         let empty = without_backup.map(|(name, _)| format!("`ring start {name} --empty`"));
         let commands: Vec<_> = declare.into_iter().chain(restore).chain(empty).collect();
         format!("start the host; if it will not return, run {}", commands.join(", then "))

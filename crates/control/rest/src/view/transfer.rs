@@ -3,7 +3,7 @@
 use ring_api::model;
 use ring_planner::backups::Backups;
 use ring_state::{BackupTarget, State, Transfer, TransferWork, Volume};
-use ring_types::{BackupPolicy, NodeId, Span, Timestamp, TransferPhase};
+use ring_types::{BackupPolicy, NodeId, Span, Specification, Timestamp, TransferPhase};
 
 const IDLE_PROBLEM: Span = Span::seconds(24 * 3600);
 
@@ -77,7 +77,16 @@ fn data_problem(state: &State, volume: &Volume, view: &model::VolumeStatus, has_
     } else {
         return None;
     };
-    Some(format!("{cause}; bring the data back, or run `ring volume restore --lost`"))
+    // With `backup: none`, the program has its own copies, or needs none. An empty start also gives up the other lost volumes.
+    let wants_none = |spec: &Specification| spec.volumes.iter().filter(|mount| mount.holds_data()).all(|mount| mount.no_backup);
+    let mut users = state.volume_users(&volume.namespace, &volume.name);
+    let without_backup =
+        users.find(|user| user.is_current() && wants_none(&user.deployment.spec)).filter(|_| volume.backups.is_none());
+    let way_out = match without_backup {
+        Some(user) => format!("ring start {}/{} --empty", volume.namespace, user.deployment.spec.name),
+        None => "ring volume restore --lost".to_owned(),
+    };
+    Some(format!("{cause}; bring the data back, or run `{way_out}`"))
 }
 
 pub(crate) fn backup_target(state: &State, target: &BackupTarget, now: Timestamp) -> model::BackupTarget {
