@@ -34,6 +34,14 @@ start_private_server() {
         sleep 1
     done
     psql --no-psqlrc --quiet --set ON_ERROR_STOP=1 --dbname postgres <<'END'
+-- The settings of the data can log statements, and the next one has the password.
+set log_statement = none;
+set log_min_duration_statement = -1;
+set log_min_duration_sample = -1;
+set log_transaction_sample_rate = 0;
+set log_min_error_statement = panic;
+set pg_stat_statements.track_utility = off;
+set pgaudit.log = none;
 \getenv password POSTGRES_PASSWORD
 alter role current_user password :'password';
 END

@@ -52,6 +52,23 @@ begin
 end
 $$;
 
+-- `truncate ... restart identity` resets the sequences, which would then repeat the keys of the returned rows.
+do $$
+declare
+    counter record;
+begin
+    for counter in
+        select target, attname, seqrelid::regclass as sequence
+        from results join pg_attribute on attrelid = target and attnum > 0 and not attisdropped
+            join pg_sequence on seqrelid = pg_get_serial_sequence(target::text, attname)::regclass
+        where returned > 0 and seqincrement > 0 and atttypid in ('int2'::regtype, 'int4'::regtype, 'int8'::regtype)
+    loop
+        execute format('select setval(%1$L, max(%2$I)) from %3$s having max(%2$I) > (select last_value - (not is_called)::int from %1$s)',
+            counter.sequence, counter.attname, counter.target);
+    end loop;
+end
+$$;
+
 select format('%s: rows returned: %s', target, returned)
     || case when different > 0 then format('; not returned, because their key now has other values: %s', different) else '' end
 from results;

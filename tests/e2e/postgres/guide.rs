@@ -23,6 +23,7 @@ fn the_guide_leads_through_a_lost_host_a_deletion_and_an_upgrade() {
     reader.replace("your-secret-key", SECRET_KEY);
     reader.follow_section("shop", PAGE, "Set it up");
     check_application(&site);
+    assert!(!site.run("ring logs shop/db --all").contains("a-long-password"), "the adopted server logs its statements");
     a_password_that_opens_nothing_fails_its_update(&site);
 
     site.servers[1].cut_power().unwrap();
@@ -33,6 +34,7 @@ fn the_guide_leads_through_a_lost_host_a_deletion_and_an_upgrade() {
     check_copies(&site);
 
     reader.follow_section("shop", PAGE, "Undo a deletion");
+    a_rescue_restores_sequences_and_refuses_what_it_cannot_return(&site);
     leave_an_outdated_primary(&site);
     reader.follow_section("shop", PAGE, "Upgrade");
     assert_eq!(site.run("ring exec shop/db -- psql -U postgres -tAc 'table late'"), "1");
@@ -56,6 +58,19 @@ fn a_password_that_opens_nothing_fails_its_update(site: &Site) {
         site.run("ring apply compose.yaml --wait");
         check_application(site);
     }
+}
+
+fn a_rescue_restores_sequences_and_refuses_what_it_cannot_return(site: &Site) {
+    let ask = |sql: &str| site.run(&format!("ring exec shop/db -- psql -U postgres -qtAc '{sql}'"));
+    let rescue = |table: &str| format!("ring run --from shop/db-archive --rm -- rescue \"$(cat before)\" {table}");
+    ask("create table users (id serial primary key); insert into users default values");
+    ask("create unlogged table visits (id int primary key)");
+    site.run("date -u '+%F %T.%N UTC' >before");
+    ask("truncate users restart identity");
+    site.run(&rescue("users"));
+    assert_eq!(ask("insert into users default values returning id"), "2");
+    let refused = site.laptop.shell(&site.project(), &rescue("visits")).unwrap();
+    assert!(!refused.success() && format!("{refused:?}").contains("is unlogged"), "{refused:?}");
 }
 
 /// Its data is shut down in order, like that of the last primary.
@@ -88,7 +103,9 @@ fn start_single_server(site: &Site) {
     fs::write(site.project().join("compose.yaml"), project).unwrap();
     site.run("ring apply compose.yaml --wait");
     let fill = "create table orders (id serial primary key, item text); insert into orders (item) values ('tea')";
-    site.run(&format!("ring exec shop/db -- psql -h localhost -U postgres -c \"{fill}\""));
+    site.run(&format!(
+        "ring exec shop/db -- psql -h localhost -U postgres -c \"{fill}\" -c 'alter system set log_statement = ddl'"
+    ));
 }
 
 /// The application needs no change, and cannot reach etcd.
