@@ -89,7 +89,7 @@ fn manual_runs_have_their_own_environment_result_and_output() {
     let failed = ring.run(["schedule", "run", "test/report", "-e", "CODE=7", "--wait"]).unwrap();
     assert_eq!(failed.code, Some(1), "{}{}", failed.stdout, failed.stderr);
     ring.ok(["schedule", "suspend", "test/report"]).unwrap();
-    let output = ring.ok(["schedule", "run", "test/report", "--wait", "--logs"]).unwrap();
+    let output = ring.ok(["schedule", "run", "test/report", "--logs", "--timeout", "2m"]).unwrap();
     assert!(output.contains("code=0"), "{output}");
     let both = runs(&cluster, &id);
     let results: Vec<_> = both.iter().map(|run| json!([run["status"], run["exit_status"]["code"], run["manual"]])).collect();

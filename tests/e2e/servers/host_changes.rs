@@ -94,7 +94,7 @@ fn a_reboot_can_move_the_database_first() {
     let mut db = database(&all[1]);
     apply(&operator, [db.clone()], "--wait");
     db.as_object_mut().unwrap().remove("placement");
-    apply(&operator, [db], "--wait");
+    apply(&operator, [db.clone()], "--wait");
     let addresses: Vec<SocketAddr> = all.iter().map(|server| (server.ip(), 5432).into()).collect();
     let rows = postgres::Client::at("db", &addresses);
     rows.wait_progress().unwrap();
@@ -105,6 +105,17 @@ fn a_reboot_can_move_the_database_first() {
     assert!(!output.contains("no ready instance") && all[1].ok(BOOT_ID).unwrap() != boot, "{output}");
     assert_eq!(ask(&operator, "deployment inspect test/db")["instances"][0]["node"], "s1");
     rows.wait_progress().and_then(|()| rows.check()).unwrap();
+    a_reboot_waits_for_a_backup(&operator, all, db);
+}
+
+fn a_reboot_waits_for_a_backup(operator: &Operator, all: &[Server], mut db: Value) {
+    on_each(all, "mkdir /srv/backups");
+    succeeds(operator, "backup target create disk --path /srv/backups");
+    db["volumes"][0]["backup"] = json!({ "target": "disk", "mode": "dump", "command": ["sleep", "600"] });
+    apply(operator, [db.clone()], "--wait");
+    let volume = format!("test/{}", db["volumes"][0]["source"].as_str().unwrap());
+    succeeds(operator, &format!("backup create {volume} --detach"));
+    fails(operator, "host reboot s1 --allow-downtime --yes --timeout 2s", &format!("it still runs the backup of {volume}"));
 }
 
 #[test]

@@ -133,7 +133,9 @@ fn a_replaced_host_never_counts_as_its_node(operator: &Operator, stranger: &Oper
     succeeds(operator, "host remove s2 --yes");
     all[2].ok("systemctl stop ring-agent").unwrap();
     eventually(SOON, "a silent s3", || Ok((ask(operator, "node inspect s3")["status"] != "ready").then_some(()))).unwrap();
-    succeeds(operator, "host add s2 --replace s3 --yes");
+    succeeds(operator, "ingress enable s3");
+    let replaced = succeeds(operator, "host add s2 --replace s3 --yes");
+    assert!(replaced.contains(&format!("point your DNS records to {}", all[1].ip())), "{replaced}");
     fails(operator, "host add root@s3 --yes", "it was 's3', but the cluster has removed or replaced it");
     fails(operator, "host remove root@s3 --yes", "the cluster has not rejected it");
     all[2].run("systemctl start ring-agent").unwrap();

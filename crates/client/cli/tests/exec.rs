@@ -69,3 +69,9 @@ fn exec_rejects_a_server_that_is_not_ring() {
     assert_eq!((ran.code, asked.len()), (1, 1), "{}", ran.err);
     assert!(ran.err.contains("unexpected response") && ran.err.contains("ring.exec.v1"), "{}", ran.err);
 }
+
+#[test]
+fn a_refused_option_is_not_blamed_on_the_release() {
+    let (ran, _) = run_exec(|| problem(400, "request.query"));
+    assert!(ran.err.contains("hint: correct the option"), "{}", ran.err);
+}

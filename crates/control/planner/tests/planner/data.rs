@@ -187,6 +187,8 @@ fn a_slot_waits_for_its_lost_node_and_starts_after_its_old_instance_has_ended() 
         let message = world.message();
         assert!(world.slots().is_empty() && message.contains("`ring start ns/db --empty`"), "{message}");
         assert!(message.contains(world.state.node(node).unwrap().name.as_str()), "{message}");
+        let has_only_image_volume = world.deployment(world.db()).spec.volumes.is_empty();
+        assert_eq!(message.contains("on_node_loss: reschedule"), has_only_image_volume, "{message}");
         world.register(node, 4000, 8000);
         world.settle();
         assert!(world.live(world.db()).is_empty(), "the lost instance may still write");
