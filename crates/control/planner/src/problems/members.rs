@@ -1,7 +1,7 @@
 //! The symptoms of a worker that concern single slots: its primary, and the slots that a user has stopped.
 
 use ring_state::{Deployment, State, Subject, Symptom};
-use ring_types::{ProblemKind, Span, Timestamp};
+use ring_types::{Goal, ProblemKind, Span, Timestamp};
 
 use crate::messages::members::{member, stopped_slots};
 
@@ -24,7 +24,7 @@ fn of_primary(state: &State, worker: &Deployment, now: Timestamp) -> Option<Symp
     let reachable = state.claimants(worker).filter(|instance| state.is_reachable(instance)).count();
     let found = match reachable {
         0 => no_primary(state, worker),
-        1 => None,
+        1 => unready_primary(state, worker),
         _ => two_primaries(state, worker, now),
     };
     found.map(|found| Symptom { part: PART.to_owned(), ..found })
@@ -40,6 +40,20 @@ fn no_primary(state: &State, worker: &Deployment) -> Option<Symptom> {
     let subject = Subject::of(worker);
     let next = format!("ring deployment health-checks {subject}, and ring logs {subject} --tail 20");
     Some(Symptom::new(ProblemKind::NoPrimary, subject, "has no primary", cause, next))
+}
+
+/// The name leads only to the primary, so its ready standbys help no client. A hung server can keep its claim.
+fn unready_primary(state: &State, worker: &Deployment) -> Option<Symptom> {
+    let primary = state.primary_of(worker).filter(|primary| primary.goal == Goal::Run)?;
+    primary.health.as_deref().filter(|health| !health.ready && !health.failing.is_empty())?;
+    state.wanted_slots(worker).into_iter().find(|slot| state.is_served(worker, *slot))?;
+    let subject = Subject::of(worker);
+    let cause = format!("{} keeps the role, but fails its readiness check", member(state, primary));
+    let next = format!(
+        "ring deployment health-checks {subject}; if it hangs: ring deployment restart {subject} --slot {}",
+        primary.slot
+    );
+    Some(Symptom::new(ProblemKind::NoPrimary, subject, "has no working primary", cause, next))
 }
 
 fn two_primaries(state: &State, worker: &Deployment, now: Timestamp) -> Option<Symptom> {

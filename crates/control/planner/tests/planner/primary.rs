@@ -2,7 +2,7 @@
 
 use ring_planner::problems::{Pace, of_workloads};
 use ring_state::{Command, InstanceReport, Phase};
-use ring_types::{CheckAction, Health, InstanceState, NodeStatus, ProblemKind, Specification};
+use ring_types::{CheckAction, FailingCheck, Health, InstanceState, NodeStatus, ProblemKind, Specification};
 
 use crate::volume_world::{assert_refused, members};
 use crate::world::{World, check};
@@ -61,6 +61,17 @@ fn an_unreachable_primary_keeps_the_name_until_another_one_claims_it() {
     }
     world.report_role(2, true);
     assert!(world.primary_slot() == Some(2) && !world.problem_kinds().contains(&ProblemKind::NoPrimary));
+}
+
+#[test]
+fn a_primary_that_fails_its_readiness_check_is_critical() {
+    let mut world = World::running(database("v1"), 3);
+    world.run_for(60);
+    world.report_role(0, true);
+    let failing = vec![FailingCheck { check: 0, message: "no answer in time".to_owned() }];
+    let health = Some(Health { ready: false, is_primary: true, failing, ..Health::default() });
+    world.send_report(InstanceReport { health, ..InstanceReport::new(world.slots()[&0].id, InstanceState::Running) });
+    assert!(world.primary_slot() == Some(0) && world.problem_kinds().contains(&ProblemKind::NoPrimary));
 }
 
 #[test]
