@@ -3,6 +3,10 @@
 set -euo pipefail
 export PGUSER=$POSTGRES_USER PGPASSWORD=$POSTGRES_PASSWORD PGCONNECT_TIMEOUT=5
 export UNARCHIVED=/data/unarchived-$PG_MAJOR
+# This file in the data names the database. Standbys copy it, and a restored or adopted database gets a new one.
+export ID_FILE=ring-database-id
+# With this file, the member has the only or the newest data of its version.
+export MAY_START_FIRST=/data/start-first-$PG_MAJOR
 
 say() { printf 'postgres: %s\n' "$*" >&2; }
 fail() { say "error: $*"; exit 1; }
@@ -17,6 +21,8 @@ stored_by_patroni() {
         sleep 1
     done
 }
+
+give_new_id() { cat /proc/sys/kernel/random/uuid >"$1/$ID_FILE" && sync "$1/$ID_FILE"; }
 
 programs_for() { echo "/usr/lib/postgresql/$(<"$1/PG_VERSION")/bin"; }
 
@@ -50,6 +56,7 @@ END
 stop_private_server() { "$(programs_for "$1")/pg_ctl" stop --wait --timeout 86400 --pgdata "$1"; }
 
 # backups [OPTION...]: prints the backups in the archive as a JSON list, the oldest first. `info` reports an unreadable bucket only in its output.
+# shellcheck disable=SC2120 # Only `found` has options.
 backups() {
     pgbackrest info --output json "$@" |
         jq -c '.[0] | if .status.code == 99 then error(.repo[0].status.message) else .backup // [] end'
@@ -65,4 +72,20 @@ flush_archive() {
         sleep 1
     done
     return 1
+}
+
+# missing_segments HOST: counts the segments that the server calls archived, and that a restore from the last backup would miss.
+# The bucket decides, because a changed archive_command can drop segments and report a success.
+missing_segments() {
+    local last first in_log found
+    last=$(ask "$1" "select last_archived_wal from pg_stat_archiver where last_archived_wal ~ '^[0-9A-F]{24}$'") || return
+    first=$(backups | jq -r 'last.archive.stop // ""') || return
+    if [[ -z $last || $first > $last ]]; then echo 0; return; fi
+    # The backup after a failover is still to come.
+    [ "${first:0:8}" = "${last:0:8}" ] || first=$last
+    in_log=$(ask "$1" "select (1::int8 << 32) / setting::int8 from pg_settings where name = 'wal_segment_size'") || return
+    found=$(pgbackrest repo-ls --recurse --output json "archive/$PGBACKREST_STANZA" | jq --arg first "$first" --arg last "$last" '
+        [keys[] | capture("/(?<name>[0-9A-F]{24})-").name | select(. >= $first and . <= $last)] | unique | length') || return
+    # A name has eight digits each for the timeline, the log file and the segment in it.
+    echo $(((16#${last:8:8} - 16#${first:8:8}) * in_log + 16#${last:16} - 16#${first:16} + 1 - found))
 }

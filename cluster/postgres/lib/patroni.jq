@@ -1,5 +1,7 @@
 # The settings of Patroni. jq writes them, so that a password can contain any character.
 {username: env.POSTGRES_USER, password: env.POSTGRES_PASSWORD} as $login
+# The members reject each other if this login has other characters than ASCII.
+| {username: "patroni", password: (env.POSTGRES_PASSWORD | @base64)} as $api_login
 | "\(env.RING_SLOT).db" as $host
 | {
     # Two major versions cannot copy each other, so each is a cluster of its own.
@@ -7,7 +9,7 @@
     name: "db-\(env.RING_SLOT)",
     log: {deduplicate_heartbeat_logs: true},
     etcd3: {hosts: [range(3) | "\(.).db-etcd:2379"]},
-    restapi: {listen: "0.0.0.0:8008", connect_address: "\($host):8008", authentication: $login},
+    restapi: {listen: "0.0.0.0:8008", connect_address: "\($host):8008", authentication: $api_login},
     watchdog: {mode: "off"},
     postgresql: {
       listen: "0.0.0.0:5432",
@@ -48,7 +50,7 @@
           # A missing standby must not fill the disk of the primary.
           max_slot_wal_keep_size: "8GB",
           archive_mode: "on",
-          archive_command: "pgbackrest archive-push %p",
+          archive_command: "own-archive && pgbackrest archive-push %p",
           archive_timeout: "60s"
         }
       }

@@ -22,6 +22,8 @@ use crate::faults::fault_runner::seed_from_env;
 const RECOVERY_TIME: Duration = Duration::from_mins(3);
 /// The length of a fault that causes no failover.
 const FAULT_TIME: Duration = Duration::from_secs(8);
+/// The lock of the primary expires after this time.
+const LOCK_TIME: Duration = Duration::from_secs(20);
 const DISK_BYTES: u64 = 1 << 30;
 /// The ways whose pauses are compared.
 const WAYS: [&str; 2] = ["name", "haproxy"];
@@ -36,14 +38,24 @@ enum Fault {
     DeadAgent,
     /// Two hosts lose their power, so neither ring nor etcd has a quorum.
     LostQuorum,
+    /// All members of etcd stop, and the primary must stay.
+    NoElection,
     FullDisk,
     Reboot,
     RebootAll,
     Update,
 }
 
-const FAULTS: [Fault; 7] =
-    [Fault::PowerCut, Fault::Partition, Fault::DeadAgent, Fault::LostQuorum, Fault::FullDisk, Fault::Reboot, Fault::Update];
+const FAULTS: [Fault; 8] = [
+    Fault::PowerCut,
+    Fault::Partition,
+    Fault::DeadAgent,
+    Fault::LostQuorum,
+    Fault::NoElection,
+    Fault::FullDisk,
+    Fault::Reboot,
+    Fault::Update,
+];
 
 struct Database {
     disks: Vec<SmallDisk>,
@@ -113,7 +125,7 @@ impl Database {
     fn deploy(site: Site) -> Self {
         let disks = site.servers[..3].iter().map(|one| one.small_disk("var/lib/docker/volumes", DISK_BYTES).unwrap()).collect();
         let variables = format!(
-            "POSTGRES_VERSION=17\nPOSTGRES_PASSWORD='it is \"$secret\": #1'\nARCHIVE_ENDPOINT={}\nARCHIVE_BUCKET={BUCKET}\n\
+            "POSTGRES_VERSION=17\nPOSTGRES_PASSWORD='it is \"$secret\": #é'\nARCHIVE_ENDPOINT={}\nARCHIVE_BUCKET={BUCKET}\n\
              ARCHIVE_KEY_ID={ACCESS_KEY}\nARCHIVE_KEY={SECRET_KEY}\nARCHIVE_PASSWORD=archive\n",
             site.s3.endpoint()
         );
@@ -231,6 +243,12 @@ impl Database {
                 [server, others[0]].iter().try_for_each(|one| one.cut_power())?;
                 std::thread::sleep(FAULT_TIME);
                 [server, others[0]].iter().try_for_each(|one| one.boot())
+            }
+            Fault::NoElection => {
+                self.site.operator.run("stop shop/db-etcd")?.ok()?;
+                std::thread::sleep(LOCK_TIME);
+                self.wait_commits(timeline)?;
+                self.site.operator.run("start shop/db-etcd")?.ok().map(drop)
             }
             Fault::FullDisk => {
                 self.disks[host].fill()?;

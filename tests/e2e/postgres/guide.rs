@@ -47,6 +47,9 @@ fn the_guide_leads_through_a_lost_host_a_deletion_and_an_upgrade() {
     site.run("ring schedule run shop/db-archive --logs");
     reader.follow_section("shop", PAGE, "Start from the archive");
     drop(reader);
+    an_old_member_does_not_win_after_a_reset_of_etcd(&site);
+    a_copy_cannot_take_the_archive(&site);
+    a_gap_in_the_archive_fails_its_check(&site);
     a_failing_archive_is_a_problem(site);
 }
 
@@ -78,6 +81,40 @@ fn leave_an_outdated_primary(site: &Site) {
     site.run("ring stop shop/db --slot $(ring exec shop/db -- printenv RING_SLOT)");
     let write = ["exec", "shop/db", "--", "psql", "-U", "postgres", "-c", "create table if not exists late as select 1"];
     wait::eventually(IN_TIME, "a write on the next primary", || site.operator.ring.ok(write).map(Some)).unwrap();
+}
+
+fn an_old_member_does_not_win_after_a_reset_of_etcd(site: &Site) {
+    let primary: u32 = site.run("ring exec shop/db -- printenv RING_SLOT").parse().unwrap();
+    let old = (primary + 1) % 3;
+    site.run(&format!(
+        "ring stop shop/db --slot {old} && ring exec shop/db -- psql -U postgres -c 'insert into late values (2)'"
+    ));
+    site.run("ring stop shop/db && ring rm shop/db-etcd && ring volume delete shop/db-etcd-{0,1,2}");
+    site.run("ring apply compose.yaml db-etcd --wait");
+    let wait_log = |text: &str| wait::until(IN_TIME, text, || site.run("ring logs shop/db --tail 5").contains(text)).unwrap();
+    site.run(&format!("ring start shop/db --slot {old} --detach"));
+    wait_log(&format!("slot {old} was a standby"));
+    site.run("ring start shop/db --detach");
+    wait_log(&format!("slot {primary} was a primary"));
+    site.run(&format!("ring exec shop/db --slot {primary} -- touch /data/start-first-17 && ring deployment wait shop/db"));
+    assert_eq!(site.run("ring exec shop/db -- psql -U postgres -tAc 'select count(*) from late'"), "2");
+}
+
+fn a_copy_cannot_take_the_archive(site: &Site) {
+    let apply = "POSTGRES_FROM_ARCHIVE=shop ring apply compose.yaml db db-etcd -n staging --wait";
+    site.run(apply);
+    let applied = site.laptop.shell(&site.project(), &format!("ARCHIVE_NAME=shop {apply}")).unwrap();
+    assert!(!applied.success() && format!("{applied:?}").contains("belongs to another database"), "{applied:?}");
+    site.run("ring namespace delete staging --all --yes");
+}
+
+fn a_gap_in_the_archive_fails_its_check(site: &Site) {
+    let change =
+        |sql: &str| site.run(&format!("ring exec shop/db -- psql -U postgres -c \"{sql}\" -c 'select pg_reload_conf()'"));
+    change("alter system set archive_command = '/bin/true'");
+    let ran = site.operator.run("schedule run shop/db-archive --logs").unwrap();
+    assert!(!ran.success() && format!("{ran:?}").contains("the archive lacks"), "{ran:?}");
+    change("alter system reset archive_command");
 }
 
 fn a_failing_archive_is_a_problem(mut site: Site) {
