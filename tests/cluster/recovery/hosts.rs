@@ -153,10 +153,11 @@ fn the_alert_for_a_dead_host_begins_with_its_database_and_names_the_remedy() {
     let first_line = alert.lines().next().unwrap();
     assert!(first_line.contains(holder.name()) && first_line.contains("test/db is down"), "{alert}");
     assert_eq!(alert.matches("DOWN ").count(), 1, "{alert}");
-    for command in alert.split('`').filter_map(|part| part.strip_prefix("ring ")) {
-        let consent = if command.starts_with("start") { "--accept starts-empty" } else { "--yes" };
-        shop.ok(&format!("{command} {consent}"));
-    }
+    let commands: Vec<_> = alert.split('`').filter_map(|part| part.strip_prefix("ring ")).collect();
+    let [.., restore, start] = commands[..] else { panic!("{alert}") };
+    shop.ok(&format!("node lost {} --yes", holder.name()));
+    assert!(shop.run(&format!("{restore} --yes")).error().unwrap().contains("test/cache: no backup"));
+    shop.ok(&format!("{start} --accept starts-empty"));
     assert_eq!(shop.wait_rows("1"), "", "the cache has no backup");
     assert!(!shop.ok("status").contains("restore --lost"));
 }
