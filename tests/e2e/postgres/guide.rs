@@ -4,12 +4,14 @@ use std::fs;
 
 use ring_testkit::s3::{ACCESS_KEY, SECRET_KEY};
 use ring_testkit::work::IN_TIME;
-use ring_testkit::{postgres, wait, workstation};
+use ring_testkit::{Outcome, postgres, wait, workstation};
 
 use super::Site;
 use crate::e2e::guide_reader::Reader;
 
 const PAGE: &str = "postgres";
+/// The exit code of a refusal.
+const CONFLICT: i32 = 5;
 
 #[test]
 fn the_guide_leads_through_a_lost_host_a_deletion_and_an_upgrade() {
@@ -44,7 +46,7 @@ fn the_guide_leads_through_a_lost_host_a_deletion_and_an_upgrade() {
         site.run("ring exec shop/db -- pgbackrest info").contains("full backup")
     })
     .unwrap();
-    site.run("ring schedule run shop/db-archive --logs");
+    check_archive(&site).ok().unwrap();
     reader.follow_section("shop", PAGE, "Start from the archive");
     drop(reader);
     an_old_member_does_not_win_after_a_reset_of_etcd(&site);
@@ -89,7 +91,9 @@ fn an_old_member_does_not_win_after_a_reset_of_etcd(site: &Site) {
     site.run(&format!(
         "ring stop shop/db --slot {old} && ring exec shop/db -- psql -U postgres -c 'insert into late values (2)'"
     ));
-    site.run("ring stop shop/db && ring rm shop/db-etcd && ring volume delete shop/db-etcd-{0,1,2}");
+    site.run("ring stop shop/db && ring stop shop/db-etcd && ring rm shop/db-etcd");
+    let delete = "volume delete shop/db-etcd-0 shop/db-etcd-1 shop/db-etcd-2";
+    wait::eventually(IN_TIME, "the end of etcd", || site.operator.run(delete)?.ok().map(Some)).unwrap();
     site.run("ring apply compose.yaml db-etcd --wait");
     let wait_log = |text: &str| wait::until(IN_TIME, text, || site.run("ring logs shop/db --tail 5").contains(text)).unwrap();
     site.run(&format!("ring start shop/db --slot {old} --detach"));
@@ -112,14 +116,20 @@ fn a_gap_in_the_archive_fails_its_check(site: &Site) {
     let change =
         |sql: &str| site.run(&format!("ring exec shop/db -- psql -U postgres -c \"{sql}\" -c 'select pg_reload_conf()'"));
     change("alter system set archive_command = '/bin/true'");
-    let ran = site.operator.run("schedule run shop/db-archive --logs").unwrap();
+    let ran = check_archive(site);
     assert!(!ran.success() && format!("{ran:?}").contains("the archive lacks"), "{ran:?}");
     change("alter system reset archive_command");
 }
 
+/// Waits for a scheduled run, beside which ring refuses another one.
+fn check_archive(site: &Site) -> Outcome {
+    let run = || Ok(Some(site.operator.run("schedule run shop/db-archive --logs")?).filter(|ran| ran.code != Some(CONFLICT)));
+    wait::eventually(3 * IN_TIME, "a check of the archive", run).unwrap()
+}
+
 fn a_failing_archive_is_a_problem(mut site: Site) {
     site.s3.kill9();
-    let ran = site.operator.run("schedule run shop/db-archive --logs").unwrap();
+    let ran = check_archive(&site);
     assert!(!ran.success() && format!("{ran:?}").contains("does not archive"), "{ran:?}");
     wait::until(IN_TIME, "the problem", || site.run("ring status").contains("shop/db-archive has a run that")).unwrap();
     site.run("ring exec shop/db -- psql -U postgres -c \"insert into orders (item) values ('milk')\"");
