@@ -111,7 +111,7 @@ fn a_reboot_can_move_the_database_first() {
 fn a_reboot_waits_for_a_backup(operator: &Operator, all: &[Server], mut db: Value) {
     on_each(all, "mkdir /srv/backups");
     succeeds(operator, "backup target create disk --path /srv/backups");
-    db["volumes"][0]["backup"] = json!({ "target": "disk", "mode": "dump", "command": ["sleep", "600"] });
+    db["volumes"][0]["backup"] = json!({ "target": "disk", "schedule": "@yearly", "mode": "dump", "command": ["sleep", "600"] });
     apply(operator, [db.clone()], "--wait");
     let volume = format!("test/{}", db["volumes"][0]["source"].as_str().unwrap());
     succeeds(operator, &format!("backup create {volume} --detach"));
