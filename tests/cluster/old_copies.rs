@@ -191,6 +191,27 @@ fn a_recovery_returns_no_access_that_was_revoked_after_the_copy() {
     stranger.wait_log("revoked", IN_TIME).unwrap();
 }
 
+#[test]
+fn a_recovery_keeps_no_control_node_that_was_removed_after_the_copy() {
+    let cluster = Cluster::loopback(3, 1).unwrap();
+    let (id, removed) = (cluster.status_of(0).unwrap()["id"].as_str().unwrap().to_owned(), cluster.control(2));
+    let copies = [0, 1].map(|control| OldCopy::take(cluster.control(control), "store").unwrap());
+    removed.kill9().unwrap();
+    let remove = format!("cluster remove {}", removed.name());
+    wait::eventually(IN_TIME, "the removal", || cluster.ring(&remove).map(Some)).unwrap();
+    cluster.wait_status(&cluster.apply_one(job("later", Runtime::Process, "true")).unwrap(), "completed").unwrap();
+
+    copies.iter().try_for_each(OldCopy::restore).unwrap();
+    (0..2).try_for_each(|control| cluster.control(control).start()).unwrap();
+    let has_halted = || cluster.get_from(0, "/problems").is_ok_and(|reply| reply.body.contains("cluster_behind"));
+    wait::until(IN_TIME, "the halt", has_halted).unwrap();
+    cluster.control(0).cli().ok(["cluster", "recover", "--keep-access", "--yes-i-know", &id]).unwrap();
+    wait::eventually(IN_TIME, "a change", || cluster.ring("namespace create after").map(Some)).unwrap();
+    assert_eq!(cluster.status_of(0).unwrap()["members"].as_array().unwrap().len(), 2);
+    removed.start().unwrap();
+    assert_eq!(removed.wait_exit(IN_TIME).unwrap().code(), Some(6));
+}
+
 /// The first control node has the namespaces `early`, which the others have lost.
 fn check_minority_follows(cluster: &Cluster) {
     cluster.control(0).start().unwrap();

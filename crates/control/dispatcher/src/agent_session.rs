@@ -70,8 +70,8 @@ impl AgentSession {
 
     async fn run_session(&self, mut incoming: Streaming<AgentMessage>) -> Result<SessionEnd, SessionEnd> {
         let hello = self.hello(&mut incoming).await?;
-        let is_checked = halt::check_marks(&self.context.store, self.node, &hello.marks).await?;
         let rosters = roster::open(&self.context.store, &hello.rosters);
+        let is_checked = halt::check_marks(&self.context.store, self.node, &hello.marks, &rosters).await?;
         roster::repeat_lost_changes(&self.context.store, &rosters).await?;
         // The agent would reject the welcome message. Its registration before that would show the node as ready.
         if let Some(offered) = self.context.store.local_state().meta().map(|meta| meta.generation) {
@@ -260,7 +260,7 @@ impl AgentSession {
         if concerns(&|key| matches!(key, RowKey::Node(_))) {
             self.check_node_active(&state, registered.epoch)?;
         }
-        if concerns(&|key| matches!(key, RowKey::Node(id) if *id != self.node)) {
+        if concerns(&|key| matches!(key, RowKey::Member(_)) || matches!(key, RowKey::Node(id) if *id != self.node)) {
             self.send(Message::Roster(self.context.store.roster())).await?;
         }
         if concerns(&|key| matches!(key, RowKey::Member(_))) {

@@ -1,6 +1,6 @@
 //! Halts the cluster if an agent has seen a log entry that the cluster has lost. See docs/design/raft.md#old-copies.
 
-use ring_state::{Command, Halt, HostCommand};
+use ring_state::{Command, Halt, HostCommand, Roster};
 use ring_store::{MarkCheck, Store};
 use ring_types::{NodeId, RequestId};
 
@@ -10,7 +10,7 @@ use crate::session_end::SessionEnd;
 pub(super) const MAX_MARKS: usize = 2;
 
 /// Returns false if a mark is too old for a check.
-pub(super) async fn check_marks(store: &Store, node: NodeId, marks: &[Vec<u8>]) -> Result<bool, SessionEnd> {
+pub(super) async fn check_marks(store: &Store, node: NodeId, marks: &[Vec<u8>], rosters: &[Roster]) -> Result<bool, SessionEnd> {
     let mut is_checked = true;
     for mark in marks.iter().take(MAX_MARKS) {
         match store.check_mark(mark).await.map_err(|error| SessionEnd::goodbye(error.to_string()))? {
@@ -18,7 +18,8 @@ pub(super) async fn check_marks(store: &Store, node: NodeId, marks: &[Vec<u8>]) 
             MarkCheck::TooOld => is_checked = false,
             MarkCheck::Lost { at, generation } => {
                 let node = store.local_state().node(node).map_or_else(|| node.to_string(), |known| known.name.to_string());
-                halt(store, Halt { node, seen_at: at, generation }).await?;
+                let members = rosters.iter().max_by_key(|roster| roster.at).map_or_default(|roster| roster.members.clone());
+                halt(store, Halt { node, seen_at: at, generation, members }).await?;
             }
         }
     }

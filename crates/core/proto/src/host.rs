@@ -8,10 +8,10 @@ use ring_state::{
 message! {
     HostFingerprint => HostFingerprint { machine, boot, directory }
     NodeHost => NodeHost { key, fingerprint, ledger_since, copy, replaced_at, standing }
-    Roster => Roster { generation, at, nodes }
+    Roster => Roster { generation, at, nodes, members }
     ListedNode => ListedNode { id, key }
     RejectedCopy => RejectedCopy { address, at }
-    Halt => Halt { node, seen_at, generation }
+    Halt => Halt { node, seen_at, generation, members }
     AgentRun => AgentRun { id, closed }
     Registration => Registration { node, run, info, key, fingerprint, earlier_runs }
     ReplaceNode => ReplaceNode { token, node, name, key, member, labels }

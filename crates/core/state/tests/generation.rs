@@ -115,7 +115,7 @@ fn a_restored_schedule_repeats_no_run() {
 fn a_halt_refuses_changes_and_keeps_its_latest_evidence_until_a_new_incarnation() {
     let mut world = World::new();
     assert_eq!(enrol(&mut world), MemberId(2));
-    let halt = |node: &str, at, generation| Halt { node: node.into(), seen_at: Timestamp(at), generation };
+    let halt = |node: &str, at, generation| Halt { node: node.into(), seen_at: Timestamp(at), generation, members: Vec::new() };
     let first = ClusterIncarnation::FIRST;
     for evidence in [halt("a", 5, first), halt("b", 1, second()), halt("c", 9, first)] {
         assert_eq!(world.run(Command::Host(HostCommand::Halt(evidence))), Reply::Done);

@@ -66,7 +66,11 @@ impl OfflineStore {
         abstention::cancel(self.dir.root())?;
         let peer = Peer { name: name.to_owned(), address: address.to_owned() };
         let has_others = begun.state.members().any(|one| one.id != self.owner.member && one.state != MemberState::Removed);
-        let membership = if has_others { self.membership.membership().clone() } else { alone(self.owner.member, peer)? };
+        let membership = if has_others {
+            without_removed(self.membership.membership(), &begun.state)?
+        } else {
+            alone(self.owner.member, peer)?
+        };
         let disk = Disk::open(self.dir, Failure::new())?;
         begun.write(&disk, self.term, self.owner.member, membership)?;
         // The rows name their format, so after a crash here the next start only upgrades the directory.
@@ -89,6 +93,13 @@ pub fn restore_backup(config: &StoreConfig, backup: Backup, commands: Vec<Comman
     let peer = Peer { name: config.name.clone(), address: config.address.clone() };
     begun.write(&disk, 0, config.member, alone(config.member, peer)?)?;
     DataDir::finish_cluster(&config.data_dir)
+}
+
+fn without_removed(membership: &Membership, state: &State) -> Result<Membership, StoreError> {
+    let kept: BTreeSet<_> = state.members().filter(|one| one.state != MemberState::Removed).map(|one| node_id(one.id)).collect();
+    let voters = membership.get_joint_config().iter().map(|voters| voters & &kept).collect();
+    let nodes = membership.nodes().filter(|(id, _)| kept.contains(id)).map(|(id, peer)| (*id, peer.clone()));
+    Membership::new(voters, nodes.collect::<BTreeMap<_, _>>()).map_err(|e| StoreError::Bootstrap { cause: e.to_string() })
 }
 
 fn alone(me: MemberId, peer: Peer) -> Result<Membership, StoreError> {

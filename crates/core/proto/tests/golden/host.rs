@@ -26,7 +26,7 @@ pub(crate) fn registration() -> HostCommand {
 }
 
 fn halt() -> ring_state::Halt {
-    ring_state::Halt { node: "n1".into(), seen_at: AT, generation: ring_types::ClusterIncarnation(7) }
+    ring_state::Halt { node: "n1".into(), seen_at: AT, generation: ring_types::ClusterIncarnation(7), members: vec![MemberId(2)] }
 }
 
 pub(crate) fn commands() -> Vec<HostCommand> {
@@ -43,6 +43,7 @@ pub(crate) fn commands() -> Vec<HostCommand> {
             generation: halt().generation,
             at: AT,
             nodes: vec![ring_state::ListedNode { id: NODE, key: Some(KEY) }],
+            members: vec![MemberId(2)],
         }),
         HostCommand::ConfirmNodes {},
     ]

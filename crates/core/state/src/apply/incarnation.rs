@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{Epoch, ExitOutcome, ExitStatus, Generation, InstanceState, Kind, NodeStatus, UnknownExit};
+use ring_types::{Epoch, ExitOutcome, ExitStatus, Generation, InstanceState, Kind, MemberId, NodeStatus, UnknownExit};
 
 use super::{CommandResult, EventSubject, Tx};
 use crate::commands::refusal::reason;
@@ -38,6 +38,12 @@ impl Tx<'_> {
         })));
         if !request.keeps_members {
             self.reset_members(request);
+        } else if let Some(halt) = meta.halt.as_ref().filter(|halt| !halt.members.is_empty()) {
+            // The halt itself removes none, because it needs their quorum.
+            let was_removed = |id: &MemberId| *id != request.member && !halt.members.contains(id);
+            for id in self.state.members().map(|member| member.id).filter(was_removed).collect::<Vec<_>>() {
+                self.remove_member(id)?;
+            }
         }
         if request.revokes_access {
             self.revoke_all_access()?;

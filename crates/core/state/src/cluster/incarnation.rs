@@ -41,6 +41,8 @@ pub struct Halt {
     pub seen_at: Timestamp,
     /// The incarnation of the lost entry. The next one has to be higher.
     pub generation: ClusterIncarnation,
+    /// The control nodes in the roster of that agent. The recovery keeps no other one. Empty if the agent has no roster.
+    pub members: Vec<MemberId>,
 }
 
 /// A cluster that runs beside the one whose snapshot it has. It starts no instance, run, delivery or order by itself.

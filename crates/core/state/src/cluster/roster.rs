@@ -3,9 +3,9 @@
 
 use std::collections::HashMap;
 
-use ring_types::{ClusterIncarnation, NodeId, NodeStatus, Timestamp};
+use ring_types::{ClusterIncarnation, MemberId, NodeId, NodeStatus, Timestamp};
 
-use crate::{KeyDigest, Node, NodeHost, State};
+use crate::{KeyDigest, MemberState, Node, NodeHost, State};
 
 /// All nodes that the cluster admitted at one time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,6 +13,8 @@ pub struct Roster {
     pub generation: ClusterIncarnation,
     pub at: Timestamp,
     pub nodes: Vec<ListedNode>,
+    /// The control nodes.
+    pub members: Vec<MemberId>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +60,8 @@ impl Node {
 impl State {
     pub fn roster(&self) -> Roster {
         let nodes = self.nodes().map(|node| ListedNode { id: node.id, key: node.host.key }).collect();
-        Roster { generation: self.incarnation(), at: self.clock(), nodes }
+        let members = self.members().filter(|member| member.state != MemberState::Removed).map(|member| member.id).collect();
+        Roster { generation: self.incarnation(), at: self.clock(), nodes, members }
     }
 
     pub fn lost_changes(&self, roster: &Roster) -> Vec<LostChange> {
