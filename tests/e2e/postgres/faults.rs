@@ -24,7 +24,8 @@ const RECOVERY_TIME: Duration = Duration::from_mins(3);
 const FAULT_TIME: Duration = Duration::from_secs(8);
 /// The lock of the primary expires after this time.
 const LOCK_TIME: Duration = Duration::from_secs(20);
-const DISK_BYTES: u64 = 1 << 30;
+/// PostgreSQL alone may keep 1 GiB of its log.
+const DISK_BYTES: u64 = 3 << 30;
 /// The ways whose pauses are compared.
 const WAYS: [&str; 2] = ["name", "haproxy"];
 

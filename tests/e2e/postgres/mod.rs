@@ -67,7 +67,8 @@ impl Site {
 impl Drop for Site {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let show = "ring status; ring ps -n shop -o wide; ring logs shop/db-etcd --tail 20; ring logs shop/db --tail 40";
+            let show = "ring status; ring ps -n shop -o wide; ring exec shop/db -- df -h /data; ring logs shop/db-etcd --tail 20; \
+                        ring logs shop/db --tail 200";
             drop(self.laptop.shell(&self.project(), &format!("set +e; {show}")));
         }
     }
