@@ -1,7 +1,7 @@
 //! The list of nodes that each agent keeps. A restored state still admits the hosts that were removed or replaced after its copy,
 //! and only the agents know better. See docs/design/raft.md#old-copies.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
 use ring_types::{ClusterIncarnation, MemberId, NodeId, NodeStatus, Timestamp};
 
@@ -65,7 +65,7 @@ impl State {
     }
 
     pub fn lost_changes(&self, roster: &Roster) -> Vec<LostChange> {
-        let keys: HashMap<_, _> = roster.nodes.iter().map(|node| (node.id, node.key)).collect();
+        let keys: BTreeMap<_, _> = roster.nodes.iter().map(|node| (node.id, node.key)).collect();
         let is_known_to_roster = |node: &Node| {
             // An old control node can continue alone, and never hears of the hosts that join this incarnation.
             let is_same_history = roster.generation == self.incarnation() || node.host.standing.is_some();
