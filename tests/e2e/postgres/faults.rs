@@ -11,7 +11,7 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use ring_testkit::lab::{Server, SmallDisk};
 use ring_testkit::s3::{ACCESS_KEY, BUCKET, SECRET_KEY};
-use ring_testkit::{report, wait};
+use ring_testkit::{Outcome, report, wait};
 use serde_json::{Value, json};
 
 use super::Site;
@@ -213,6 +213,13 @@ impl Database {
         self.wait_commits(0)
     }
 
+    /// A health check can report a short fault only after its end. ring then refuses the reboot, until the member is ready again.
+    fn reboot(&self, hosts: &str) -> Result<()> {
+        let is_accepted = |outcome: &Outcome| !outcome.stderr.contains("its other members are not all ready");
+        let reboot = || Ok(Some(self.site.operator.run(&format!("host reboot {hosts} --yes"))?).filter(is_accepted));
+        wait::eventually(RECOVERY_TIME, "the reboot", reboot)?.ok().map(drop)
+    }
+
     /// Causes a fault and ends it. The writes must resume before its end, if a majority is left.
     fn cause(&self, fault: Fault, host: usize, is_primary: bool) -> Result<()> {
         let (server, others) = (&self.site.servers[host], [1, 2].map(|offset| &self.site.servers[(host + offset) % 3]));
@@ -258,8 +265,8 @@ impl Database {
                 std::thread::sleep(FAULT_TIME);
                 self.disks[host].free()
             }
-            Fault::Reboot => self.site.operator.run(&format!("host reboot {} --yes", server.name()))?.ok().map(drop),
-            Fault::RebootAll => self.site.operator.run("host reboot s1 s2 s3 --yes")?.ok().map(drop),
+            Fault::Reboot => self.reboot(server.name()),
+            Fault::RebootAll => self.reboot("s1 s2 s3"),
             Fault::Update => {
                 let name = if is_primary { "db" } else { "db-etcd" };
                 self.site.operator.run(&format!("deployment restart shop/{name} --wait"))?.ok().map(drop)
