@@ -91,13 +91,17 @@ fn an_old_member_does_not_win_after_a_reset_of_etcd(site: &Site) {
     site.run(&format!(
         "ring stop shop/db --slot {old} && ring exec shop/db -- psql -U postgres -c 'insert into late values (2)'"
     ));
-    site.run("ring stop shop/db && ring stop shop/db-etcd && ring rm shop/db-etcd");
+    site.run(&format!("ring stop shop/db && ring start shop/db --slot {old} --detach"));
+    let read = format!("exec shop/db --slot {old} -- pg_isready");
+    wait::eventually(IN_TIME, "the lone standby", || site.operator.run(&read)?.ok().map(Some)).unwrap();
+    // The same as new volumes of etcd, once they have reached the former term.
+    site.run("ring exec shop/db-etcd -- etcdctl del --prefix /service");
+    let wait_log = |text: &str| wait::until(IN_TIME, text, || site.run("ring logs shop/db --tail 5").contains(text)).unwrap();
+    wait_log(&format!("slot {old} was a standby"));
+    site.run("ring stop shop/db-etcd && ring rm shop/db-etcd");
     let delete = "volume delete shop/db-etcd-0 shop/db-etcd-1 shop/db-etcd-2";
     wait::eventually(IN_TIME, "the end of etcd", || site.operator.run(delete)?.ok().map(Some)).unwrap();
     site.run("ring apply compose.yaml db-etcd --wait");
-    let wait_log = |text: &str| wait::until(IN_TIME, text, || site.run("ring logs shop/db --tail 5").contains(text)).unwrap();
-    site.run(&format!("ring start shop/db --slot {old} --detach"));
-    wait_log(&format!("slot {old} was a standby"));
     site.run("ring start shop/db --detach");
     wait_log(&format!("slot {primary} was a primary"));
     site.run(&format!("ring exec shop/db --slot {primary} -- touch /data/start-first-17 && ring deployment wait shop/db"));
