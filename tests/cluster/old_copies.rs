@@ -184,6 +184,12 @@ fn a_recovery_returns_no_access_that_was_revoked_after_the_copy() {
     }
     let nodes = admin.ok(["node", "list"]).unwrap();
     assert!(nodes.contains(cluster.agent(0).name()) && !nodes.contains(removed.name()), "{nodes}");
+    let admit = format!("node admit {}", cluster.agent(0).name());
+    wait::until(IN_TIME, "the next step", || admin.line("status").is_ok_and(|status| status.stdout.contains(&admit))).unwrap();
+    admin.line(&admit).unwrap().ok().unwrap();
+    let is_ready =
+        || admin.json(["node", "inspect", cluster.agent(0).name(), "-o", "json"]).is_ok_and(|node| node["status"] == "ready");
+    wait::until(IN_TIME, "the admitted host", is_ready).unwrap();
     removed.start().unwrap();
     assert_eq!(removed.wait_exit(IN_TIME).unwrap().code(), Some(6));
     let stranger = super::cloned_hosts::empty_host(control, Role::Agent, 7);

@@ -119,17 +119,17 @@ fn a_removed_host_does_not_return_with_a_snapshot() {
         removed.kill9().unwrap();
         shop.ok(&format!("node remove {}", removed.name()));
         wait::until(IN_TIME, "the new roster", || roster() != before).unwrap();
-        let snapshot = shop.path("snapshot").display().to_string();
+        if !has_witness {
+            witness.kill9().unwrap();
+        }
+        shop.restore_control_with(&shop.path("snapshot").display().to_string());
         if has_witness {
-            shop.restore_control_with(&snapshot);
-            shop.cluster.control(0).wait_log("the agent's session is open", IN_TIME).unwrap();
+            witness.wait_log("ring node admit", IN_TIME).unwrap();
             removed.start().unwrap();
             assert_eq!(removed.wait_exit(IN_TIME).unwrap().code(), Some(6));
         } else {
-            witness.kill9().unwrap();
-            shop.restore_control_with(&format!("{snapshot} --hosts-lost"));
             removed.start().unwrap();
-            removed.wait_log("no other host confirms", IN_TIME).unwrap();
+            removed.wait_log("ring node admit", IN_TIME).unwrap();
         }
     }
 }

@@ -293,7 +293,7 @@ pub struct ClusterRecover {
     /// Confirm with the id of the cluster instead of a prompt
     #[arg(long, value_name = "CLUSTER-ID", conflicts_with = "dry_run")]
     pub yes_i_know: Option<String>,
-    /// Keep all passwords, tokens and trust rules; use it only if no lost change has revoked one
+    /// Keep all passwords, tokens, trust rules and hosts; use it only if no lost change has revoked or removed one
     #[arg(long)]
     pub keep_access: bool,
     /// Data directory of this control node [env: RING_DATA_DIR]
@@ -348,7 +348,7 @@ pub struct SnapshotRestore {
     /// Practise beside the original cluster: as --hosts-lost, but workloads, schedules, webhooks, certificate orders and backups are on hold
     #[arg(long, conflicts_with = "hosts_lost")]
     pub drill: bool,
-    /// Keep the passwords, tokens and trust rules of the snapshot; use it only if you have revoked none since
+    /// Keep the passwords, tokens, trust rules and hosts of the snapshot; use it only if you have revoked or removed none since
     #[arg(long)]
     pub keep_access: bool,
     /// File with the secret key of the original cluster [default: RING_SECRET_KEY, or the file secret-key in the data directory]

@@ -90,7 +90,6 @@ impl AgentSession {
             applicant.register(&self.context, info).await.map_err(|end| self.explain(end, hello.generation))?;
         let stopping = || SessionEnd::goodbye("this control node is stopping");
         crate::wait_applied(&self.context.store, revision).await.ok_or_else(stopping)?;
-        roster::confirm_nodes(&self.context.store, &rosters).await?;
         self.context.heartbeats.record(self.node, epoch, Vec::new(), None);
         if format != DataFormat::CURRENT {
             drop(turn);

@@ -19,11 +19,3 @@ pub(super) async fn repeat_lost_changes(store: &Store, rosters: &[Roster]) -> Re
     }
     Ok(())
 }
-
-/// Only an admitted agent confirms the others, so two removed hosts cannot confirm each other.
-pub(super) async fn confirm_nodes(store: &Store, rosters: &[Roster]) -> Result<(), SessionEnd> {
-    if rosters.iter().any(|roster| store.local_state().is_confirmed_by(roster)) {
-        commit(store, HostCommand::ConfirmNodes {}).await?;
-    }
-    Ok(())
-}

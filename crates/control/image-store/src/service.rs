@@ -62,7 +62,8 @@ impl BlobService for BlobApi {
         let key = BlobKey::parse(&namespace, &digest)?;
         let may_read = |state: &State| {
             // The certificate of a replaced host still names the node.
-            let is_host = state.node(node).zip(host_key).is_some_and(|(node, key)| node.accepts_key(&key));
+            let is_host =
+                state.node(node).zip(host_key).is_some_and(|(node, key)| node.accepts_key(&key) && !node.awaits_admission());
             is_host && state.node_needs_blob(node, &key.namespace, &digest)
         };
         // The local state can be older than the assignment.

@@ -91,7 +91,8 @@ pub fn check_leases(
         let noted = Some(last_heartbeat);
         let pause_end = last_heartbeat + state.heartbeat_pause();
         let (suspect, lost) = (pause_end + options.unreachable_after, pause_end + options.lost_after);
-        if now >= lost {
+        // Such an agent may run and be refused, so its silence proves nothing.
+        if now >= lost && !node.awaits_admission() {
             expired.push((&**node, noted));
         }
         if now >= suspect {

@@ -23,7 +23,7 @@ message! {
     TokenRotation => TokenRotation { id, hash }
     TokenUse => TokenUse { token, at }
     NodeChange => NodeChange { node, epoch, status, held, silent_since }
-    NodeUpdate => NodeUpdate { node, labels, schedulable, drain, lost, until_return, shutdown }
+    NodeUpdate => NodeUpdate { node, labels, schedulable, drain, lost, until_return, shutdown, admit }
     LostRuntime => LostRuntime { node, runtime, since }
     PlacementNote => PlacementNote { deployment, failure }
     Rebalance => Rebalance { moves, within }

@@ -29,7 +29,7 @@ oneof! {
         values { Register, Replace, Halt, RepeatLostChanges }
         records {
             NoteCopy { node, address }, DeleteEmptyVolume { id, force }, NoteMark { id, version, is_outdated },
-            AcceptCopy { id, successor }, ConfirmNodes {}
+            AcceptCopy { id, successor }
         }
         tuples {}
     }

@@ -252,6 +252,7 @@ fn only_a_node_out_of_contact_is_declared_lost() {
         lost: true,
         until_return: false,
         shutdown: false,
+        admit: false,
     });
     let Reply::Refused(refused) = world.run(lost.clone()) else { panic!("a reachable node was declared lost") };
     assert_eq!(refused.code, RefusalCode::Conflict, "{refused}");

@@ -1,9 +1,9 @@
 //! Tests which hosts a restored state admits.
 
-use ring_state::{Command, HostCommand, NewIncarnation, NodeChange, Registration, ReplaceNode, Reply, Roster};
+use ring_state::{Command, HostCommand, NewIncarnation, NodeChange, NodeUpdate, Registration, ReplaceNode, Reply, Roster};
 use ring_types::{NodeId, NodeStatus, RequestId};
 
-use crate::common::{World, name, node_id};
+use crate::common::{World, name};
 use crate::generation::{incarnation, second};
 
 const KEY: [u8; 32] = [1; 32];
@@ -36,6 +36,10 @@ impl World {
         assert_eq!(self.state.node(node).unwrap().status, NodeStatus::Lost);
     }
 
+    fn admit(&mut self, node: NodeId) {
+        self.run(Command::UpdateNode(NodeUpdate { admit: true, ..NodeUpdate::new(node) }));
+    }
+
     fn admits(&mut self, node: NodeId, key: [u8; 32]) -> bool {
         let (run, info) = (RequestId(uuid::Uuid::from_u128(self.index.into())), ring_types::NodeInfo::default());
         let request = Registration { node, run, info, key, fingerprint: None, earlier_runs: Vec::new() };
@@ -58,7 +62,7 @@ fn each_lost_removal_is_repeated() {
     let mut world = World::new();
     let nodes: Vec<_> = (1..=300).map(|number| world.node(number)).collect();
     let roster = world.lose(|lost| nodes[1..].iter().for_each(|node| lost.remove(*node)), restore());
-    assert!(world.admits(nodes[1], KEY), "the removed host is faster than the witness");
+    assert!(!world.admits(nodes[1], KEY), "the removed host is faster than the witness");
     assert_eq!(world.show(&roster), [nodes[0]]);
 }
 
@@ -68,6 +72,7 @@ fn a_lost_replacement_is_repeated() {
     let node = world.node(1);
     let roster = world.lose(|lost| lost.replace(node, NEW_KEY), restore());
     world.show(&roster);
+    world.admit(node);
     assert!(!world.admits(node, KEY) && world.admits(node, NEW_KEY));
 }
 
@@ -88,30 +93,27 @@ fn a_roster_changes_no_host_that_it_could_not_know() {
 }
 
 #[test]
-fn a_host_that_returns_late_needs_a_witness_or_a_user() {
-    for (keeps_access, hosts_lost) in [(false, false), (false, true), (true, true)] {
+fn only_a_user_admits_a_host_of_the_copy() {
+    for (keeps_access, hosts_lost) in [(false, false), (false, true), (true, false), (true, true)] {
         let mut world = World::new();
-        let [first, second] = [1, 2].map(|number| world.node(number));
+        let [admitted, replaced, other] = [1, 2, 3].map(|number| world.node(number));
         let roster = world.lose(|_| {}, NewIncarnation { hosts_lost, revokes_access: !keeps_access, ..restore() });
-        if !hosts_lost {
-            world.declare_lost(first);
-            world.declare_lost(second);
-        }
-        assert_eq!(world.admits(second, KEY), keeps_access);
-        world.replace(first, NEW_KEY);
-        assert!(world.admits(first, NEW_KEY) && !world.state.is_confirmed_by(&world.state.roster()));
-        assert_eq!(world.state.is_confirmed_by(&roster), !keeps_access);
-        world.run(Command::Host(HostCommand::ConfirmNodes {}));
-        assert!(world.admits(second, KEY));
+        assert_eq!(world.admits(admitted, KEY), keeps_access);
+        world.admit(admitted);
+        world.replace(replaced, NEW_KEY);
+        assert!(world.admits(admitted, KEY) && world.admits(replaced, NEW_KEY));
+        world.show(&roster);
+        assert_eq!(world.admits(other, KEY), keeps_access);
     }
 }
 
 #[test]
-fn a_host_that_ran_at_the_restore_stays_admitted() {
+fn an_admitted_host_stays_admitted() {
     let mut world = World::new();
-    world.node(1);
+    let node = world.node(1);
     world.lose(|_| {}, restore());
-    assert!(world.admits(node_id(1), KEY));
-    world.declare_lost(node_id(1));
-    assert!(world.admits(node_id(1), KEY));
+    world.admit(node);
+    assert!(world.admits(node, KEY));
+    world.declare_lost(node);
+    assert!(world.admits(node, KEY));
 }

@@ -20,6 +20,8 @@ use super::options::{prepared_key, settings as node_settings};
 use super::stored_snapshot::{self, download};
 
 const REJOIN_CONTROL_NODES: &str = "They can join again with their data: ring cluster token create --role control --replace NODE";
+const ADMIT_HOSTS: &str =
+    "The other hosts wait. After the login, name each one that you have not removed or replaced since: ring node admit NODE...";
 const RETRY_IMAGES: &str =
     "remove the folders `identity` and `store` and restore again, or start the control node and push the missing images";
 
@@ -107,6 +109,9 @@ pub(super) fn restore(settings: &NodeSettings, args: &SnapshotRestore) -> ExitCo
         }
         print_note(&format!("The cluster rejects control nodes of earlier generations. {REJOIN_CONTROL_NODES}"));
         print_note("Next step: ring server start");
+        if !args.keep_access {
+            print_note(ADMIT_HOSTS);
+        }
         if args.file.is_none() {
             print_note("Then restore the volumes of lost nodes: ring volume restore --lost");
             print_note("Backups are suspended. If the original cluster no longer runs: ring backup target resume NAME");
@@ -124,6 +129,9 @@ pub(super) fn restore_for_service(settings: &NodeSettings, args: &SnapshotRestor
         member.name
     ));
     locked_admin.iter().for_each(print_access_steps);
+    if !args.keep_access && !args.hosts_lost && !args.drill {
+        print_note(ADMIT_HOSTS);
+    }
     Ok(())
 }
 
@@ -252,7 +260,8 @@ fn recover_cluster(settings: &NodeSettings, args: &ClusterRecover) -> Result<(),
         print_note(&format!("The cluster rejects the other control nodes. {REJOIN_CONTROL_NODES}"));
     }
     let Some((user, password)) = login else { return Ok(()) };
-    print_note("Give the others new passwords with `ring user update`, and create tokens and trust rules again.");
+    print_note(ADMIT_HOSTS);
+    print_note("Give the other users new passwords with `ring user update`, and create tokens and trust rules again.");
     print_note(&format!("Run `ring login` as '{user}', with this password. It is shown only once:"));
     print_data(&password).map_err(|error| (error.to_string(), Some("run `ring user reset-password`")))
 }
@@ -274,6 +283,10 @@ fn plan_lines(plan: &RecoveryPlan, keeps_access: bool) -> Vec<String> {
         lines.push(format!("Control node {id} ({name}) becomes its only control node."));
         lines.push(format!("Its last log entry: index {}, term {}, {}. Later changes are lost.", plan.index, plan.term, plan.at));
     }
+    if !plan.kept_members.is_empty() {
+        let kept = plan.kept_members.join(", ");
+        lines.push(format!("These control nodes stay, and get all data: {kept}. Continue only while each removed one is off."));
+    }
     if !plan.lost_members.is_empty() {
         lines.push("The cluster permanently rejects these control nodes. They stop, and must join again:".to_owned());
     }
@@ -283,7 +296,8 @@ fn plan_lines(plan: &RecoveryPlan, keeps_access: bool) -> Vec<String> {
         lines.push(format!("These keep their access, even if a lost change has revoked it: {admitted}."));
     } else {
         lines.push(format!("A lost change can have revoked any access, so all these lose theirs: {admitted}."));
-        lines.push("You get a new password. If you have revoked nothing, --keep-access keeps all logins.".to_owned());
+        lines.push("You get a new password, and hosts that are no control nodes wait for `ring node admit`.".to_owned());
+        lines.push("If you have revoked and removed nothing, --keep-access keeps all logins and hosts.".to_owned());
     }
     lines
 }

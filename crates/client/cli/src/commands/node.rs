@@ -44,6 +44,8 @@ pub(crate) enum NodeCommandArgs {
     Prune(prune::Prune),
     /// Declare unreachable nodes or silent runtimes lost, and replace their instances now
     Lost(Lost),
+    /// Admit hosts again after a restore; leave out each one that you have removed or replaced since the copy
+    Admit(Admit),
     /// Remove a node from the cluster permanently; its instances count as lost
     Remove(remove::Remove),
 }
@@ -72,6 +74,13 @@ pub(crate) struct Lost {
     /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Admit {
+    /// Names or ids of the nodes, or unique prefixes of the ids
+    #[arg(required = true, value_name = "NODE", add = names(NamesOf::Nodes))]
+    nodes: Vec<String>,
 }
 
 #[derive(Debug, Args)]
@@ -115,6 +124,7 @@ pub(crate) async fn run(context: &Context, command: NodeCommandArgs) -> Result<R
             patch_node(&client, &args.node, &patch, "cordoned").await
         }
         NodeCommandArgs::Lost(args) => lost(&client, args).await,
+        NodeCommandArgs::Admit(args) => admit(&client, args).await,
         NodeCommandArgs::Drain(args) => drain::run(&client, args).await,
         NodeCommandArgs::Rebalance(args) => rebalance::run(&client, args).await,
         NodeCommandArgs::Prune(args) => prune::run(&client, args).await,
@@ -141,6 +151,17 @@ async fn lost(client: &Client, args: Lost) -> Result<Reply, CliError> {
         client.patch_node(node.id, &NodePatch { lost: true, ..NodePatch::default() }).await?;
     }
     Ok(Reply::line(format!("{names} declared lost")))
+}
+
+/// Checks all names before it changes a node.
+async fn admit(client: &Client, args: Admit) -> Result<Reply, CliError> {
+    let known = client.nodes().await?;
+    let nodes: Vec<&Node> = args.nodes.iter().map(|reference| resolve(&known, reference)).collect::<Result<_, _>>()?;
+    for node in &nodes {
+        client.patch_node(node.id, &NodePatch { admit: true, ..NodePatch::default() }).await?;
+    }
+    let names: Vec<_> = nodes.iter().map(|node| node.name.as_str()).collect();
+    Ok(Reply::line(format!("{} admitted", names.join(", "))))
 }
 
 /// Names what `ring node lost` gives up: a silent node, or the silent runtimes of a ready node.

@@ -144,12 +144,8 @@ pub(crate) fn bootstrap(world: &mut World) {
     world.attempt(Command::Bootstrap(bootstrap)).unwrap();
 }
 
-#[test]
-fn a_restored_cluster_writes_to_no_target_and_deletes_no_copy() {
-    let mut world = world();
-    let id = world.start_move("data-0", world.idle_node()).unwrap();
-    world.enter(id, Copying).unwrap();
-    bootstrap(&mut world);
+pub(crate) fn restore_cluster(world: &mut World, revokes_access: bool) {
+    bootstrap(world);
     let (generation, member) = (world.state.meta().unwrap().generation.after(1), world.state.next_incarnation_member());
     let (address, api_address) = (String::new(), String::new());
     world
@@ -162,9 +158,17 @@ fn a_restored_cluster_writes_to_no_target_and_deletes_no_copy() {
             hosts_lost: false,
             drill: false,
             keeps_members: false,
-            revokes_access: false,
+            revokes_access,
         }))
         .unwrap();
+}
+
+#[test]
+fn a_restored_cluster_writes_to_no_target_and_deletes_no_copy() {
+    let mut world = world();
+    let id = world.start_move("data-0", world.idle_node()).unwrap();
+    world.enter(id, Copying).unwrap();
+    restore_cluster(&mut world, false);
     assert_eq!((world.transfer(id).phase, world.transfer(id).has_leftovers), (Failed, false));
     assert_refused(start(&mut world, policy()), "ring backup target resume offsite");
     assert!(status(&world, 0).2.contains("suspended"));

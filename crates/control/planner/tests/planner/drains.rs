@@ -20,6 +20,7 @@ fn update(world: &mut World, node: NodeId, schedulable: Option<bool>, drain: Opt
         lost: false,
         until_return: false,
         shutdown: false,
+        admit: false,
     }))
 }
 

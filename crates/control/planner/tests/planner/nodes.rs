@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ring_planner::{Heartbeat, LeaseCheck, LeaseOptions, check_leases};
-use ring_state::Command;
+use ring_state::{Command, NodeUpdate};
 use ring_types::{NodeId, NodeStatus, Span, Timestamp};
 
 use crate::world::World;
@@ -83,6 +83,18 @@ fn a_newly_registered_node_gets_the_full_grace_period() {
         }
         assert_eq!(update_nodes(&mut world, &contacts, since), [Ready, expected, Ready], "after {after} ms");
     }
+}
+
+#[test]
+fn the_grace_period_after_a_restore_starts_with_the_admission() {
+    use NodeStatus::{Lost, Unreachable};
+    let mut world = World::with_nodes(1);
+    let (node, since) = (world.state.nodes().next().unwrap().id, world.now);
+    crate::backups::restore_cluster(&mut world, true);
+    assert_eq!(update_after(&mut world, 600_000, &[], since), [Unreachable]);
+    world.apply(Command::UpdateNode(NodeUpdate { admit: true, ..NodeUpdate::new(node) }));
+    assert_eq!(update_after(&mut world, 59_000, &[], since), [Unreachable]);
+    assert_eq!(update_after(&mut world, 2000, &[], since), [Lost]);
 }
 
 #[test]

@@ -47,6 +47,7 @@ fn cordon(world: &mut World, node: NodeId, schedulable: bool) {
         lost: false,
         until_return: false,
         shutdown: false,
+        admit: false,
     }));
 }
 
@@ -283,6 +284,7 @@ fn a_drain_has_priority_over_a_migration() {
         lost: false,
         until_return: false,
         shutdown: false,
+        admit: false,
     };
     world.apply(Command::UpdateNode(update));
     finish_migrations(&mut world);

@@ -56,6 +56,11 @@ fn down(state: &State, node: &Node, now: Timestamp, pace: Pace) -> Symptom {
     let control = if node.member.is_some() { "; the host is also a control node" } else { "" };
     let cause = format!("its agent sends no heartbeats{workers}{control}");
     let (summary, cause, next) = match Stranded::on(state, node) {
+        _ if node.awaits_admission() && node.status == NodeStatus::Unreachable => (
+            "waits for its admission".to_owned(),
+            format!("the cluster was restored from a copy, so the host gets no changes and no cluster network{workers}"),
+            view::admission_step(node),
+        ),
         Some(stranded) => (
             format!("is {}, so {}", node.status, stranded.summary()),
             format!("{}; {cause}", stranded.backups()),

@@ -48,8 +48,8 @@ async fn get_node(caller: Caller, view: StateView, Id(id): Id<NodeId>) -> Result
     Ok(Json(view::node_with_data(&view.state, node, &caller)))
 }
 
-/// Changes the labels of a node, cordons or drains it, or declares it lost. On a ready node, `lost` applies to the instances
-/// of the runtimes that do not answer.
+/// Changes the labels of a node, cordons, drains or admits it, or declares it lost. On a ready node, `lost` applies to the
+/// instances of the runtimes that do not answer.
 #[utoipa::path(patch, path = "/nodes/{id}", tag = "nodes", params(("id" = String, Path)), request_body = NodePatch,
     responses((status = 200, body = NodeDetails)))]
 async fn update_node(
@@ -59,6 +59,9 @@ async fn update_node(
     Id(node): Id<NodeId>,
     Body(patch): Body<NodePatch>,
 ) -> Result<Json<ObjectReply<NodeDetails>>> {
+    if patch.admit {
+        caller.require_administrator("admit nodes")?;
+    }
     // The new labels depend on the current ones, so this needs the current state.
     let state = app.store.read().await?;
     let known = state.node(node).ok_or_else(|| ApiError::not_found(ErrorCode::NodeNotFound, node))?;
@@ -79,6 +82,7 @@ async fn update_node(
         lost: patch.lost,
         until_return: false,
         shutdown: false,
+        admit: patch.admit,
     });
     let mut consequences = if drain.is_some() { state.consequences_of(command.clone(), app.store.now()) } else { Vec::new() };
     consequences.retain(|one| is_visible(&caller, one));

@@ -79,6 +79,7 @@ fn visible_data(data: &NodeData, caller: &Caller) -> Option<model::NodeData> {
 /// The next step for an unreachable or lost node.
 fn contact_message(node: &Node) -> Option<String> {
     let message = match (node.status, node.held) {
+        _ if node.awaits_admission() => format!("waits for its admission after a restore; {}", admission_step(node)),
         (NodeStatus::Unreachable, true) => format!(
             "no heartbeats for the grace period, but the node is not lost yet, because many nodes are or were just unreachable; \
              check the network. If the node does not return, `ring node lost {}` replaces its instances",
@@ -89,6 +90,14 @@ fn contact_message(node: &Node) -> Option<String> {
         (NodeStatus::Joining | NodeStatus::Ready, _) => return None,
     };
     Some(message)
+}
+
+pub(crate) fn admission_step(node: &Node) -> String {
+    format!(
+        "unless you have removed or replaced its host since the copy, run `ring node admit {0}`; if the host is gone, run \
+         `ring node lost {0}`",
+        node.name
+    )
 }
 
 fn drain_of(state: &State, node: &Node, Drain { since, deadline, until_return, .. }: Drain) -> model::Drain {

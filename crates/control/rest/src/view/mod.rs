@@ -26,7 +26,7 @@ mod webhook;
 pub(super) use access::{account, own_account, role_of, token, trust_rule};
 pub(super) use audit::audit;
 pub(super) use certificate::{certificates, replace_certificate_step};
-pub(super) use cluster::{join_role_of, join_token, member, node, node_details, node_with_data};
+pub(super) use cluster::{admission_step, join_role_of, join_token, member, node, node_details, node_with_data};
 pub(super) use deployment::{Private, check_type, deployment, deployment_with_manifest, event, instances, on_node_loss};
 pub(super) use dns_zone::dns_zone;
 pub(super) use image::image;

@@ -54,6 +54,8 @@ pub struct RecoveryPlan {
     pub is_running: bool,
     /// The control nodes that the cluster loses: id, name and cluster address.
     pub lost_members: Vec<(MemberId, String, String)>,
+    /// The names of the other control nodes that stay.
+    pub kept_members: Vec<String>,
 }
 
 /// The result of a recovery.
@@ -115,6 +117,7 @@ impl Recovery {
         let (term, index) = self.store.last();
         let lost = self.others().filter(|_| self.store.state.halt().is_none());
         let state = &self.store.state;
+        let kept = self.others().filter(|member| state.halt().is_some_and(|halt| halt.keeps_member(member.id)));
         let users = state.users().map(|user| format!("user {}", user.username));
         let tokens = state.tokens().filter(|token| !token.name.is_empty()).map(|token| format!("token {}", token.name));
         let rules = state.trust_rules().map(|rule| format!("trust rule {}", rule.name));
@@ -129,6 +132,7 @@ impl Recovery {
             halt: self.store.state.halt().cloned(),
             is_running: self.lock.is_some(),
             lost_members: lost.map(|m| (m.id, m.name.to_string(), m.address.clone())).collect(),
+            kept_members: kept.map(|member| member.name.to_string()).collect(),
         }
     }
 

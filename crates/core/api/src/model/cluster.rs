@@ -122,6 +122,9 @@ pub struct NodePatch {
     /// Declare an `unreachable` node lost, because it will not return. Its instances then count as lost.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lost: bool,
+    /// Admit the host of the node after a restore. Only an administrator may do that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub admit: bool,
 }
 
 /// Options of a drain. Each worker instance stops when its replacement on another node is ready. Jobs run to their end.

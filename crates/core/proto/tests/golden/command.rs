@@ -364,6 +364,7 @@ fn nodes() -> Vec<Command> {
             lost: true,
             until_return: false,
             shutdown: false,
+            admit: false,
         }),
         Command::RemoveNode { node: NODE },
         Command::Rebalance(Rebalance { moves: vec![MigrationRequest { instance: INSTANCE, to: NODE }], within: Span(60_000) }),

@@ -45,7 +45,6 @@ pub(crate) fn commands() -> Vec<HostCommand> {
             nodes: vec![ring_state::ListedNode { id: NODE, key: Some(KEY) }],
             members: vec![MemberId(2)],
         }),
-        HostCommand::ConfirmNodes {},
     ]
 }
 

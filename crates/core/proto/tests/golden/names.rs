@@ -30,7 +30,7 @@ names! {
         Problems, DeleteAnonymousVolumes, StopSlot, RestartSlot,
     }
     hook(HookCommand) { Create, Delete, Test, Redeliver, Settle, NoteLeader }
-    host(HostCommand) { Register, Replace, NoteCopy, DeleteEmptyVolume, NoteMark, AcceptCopy, Halt, RepeatLostChanges, ConfirmNodes }
+    host(HostCommand) { Register, Replace, NoteCopy, DeleteEmptyVolume, NoteMark, AcceptCopy, Halt, RepeatLostChanges }
     ingress(IngressCommand) {
         SetRole, Configure, CreateAccount, PutCertificate, DeleteCertificate, RenewCertificate, PutDnsZone, DeleteDnsZone, RunDnsHook
     }

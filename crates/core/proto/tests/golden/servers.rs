@@ -14,7 +14,8 @@ use crate::{AT, DEPLOYMENT, INSTANCE, LATER, NODE, OLDER, USER, object, release,
 pub(crate) fn commands() -> [(&'static str, Command); 6] {
     let interruption = Some(Interruption::HostShutdown);
     let report = InstanceReport { interruption, ..InstanceReport::new(INSTANCE, InstanceState::Exited) };
-    let update = NodeUpdate { drain: Some(Span::seconds(90)), until_return: true, shutdown: true, ..NodeUpdate::new(NODE) };
+    let update =
+        NodeUpdate { drain: Some(Span::seconds(90)), until_return: true, shutdown: true, admit: true, ..NodeUpdate::new(NODE) };
     let reasons = [RejectionReason::Kept, RejectionReason::NodeLimit].map(|reason| RejectedNodes { reason, nodes: 1 });
     let failure = Some(PlacementFailure { missing: 1, reasons: reasons.into() });
     let mut job = spec::plain();

@@ -280,6 +280,9 @@ impl Tx<'_> {
         } else if let Some(drain) = node.drain.as_mut().filter(|drain| drain.shutdown) {
             drain.keeps_cordon |= update.schedulable == Some(false);
         }
+        if update.admit {
+            node.end_wait_for_admission(self.at);
+        }
         let mut status = node.status;
         if update.lost && status == NodeStatus::Ready && !node.outages.is_empty() {
             node.outages.iter_mut().for_each(|outage| outage.lost = true);

@@ -28,7 +28,6 @@ impl Tx<'_> {
             HostCommand::AcceptCopy { id, successor } => self.accept_copy(*id, *successor),
             HostCommand::Halt(halt) => self.halt(halt),
             HostCommand::RepeatLostChanges(roster) => self.repeat_lost_changes(roster),
-            HostCommand::ConfirmNodes {} => self.confirm_nodes(),
         }
     }
 
@@ -54,7 +53,6 @@ impl Tx<'_> {
         let has_moved = machines.is_some_and(|(before, now)| before.machine != now.machine);
         self.edit_node(node.id, |node| {
             node.host.fingerprint = request.fingerprint;
-            node.host.confirm();
             // This host was reported as a copy while it waited.
             node.host.copy.take_if(|_| has_moved);
         })?;

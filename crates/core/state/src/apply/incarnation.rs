@@ -38,9 +38,9 @@ impl Tx<'_> {
         })));
         if !request.keeps_members {
             self.reset_members(request);
-        } else if let Some(halt) = meta.halt.as_ref().filter(|halt| !halt.members.is_empty()) {
+        } else if let Some(halt) = &meta.halt {
             // The halt itself removes none, because it needs their quorum.
-            let was_removed = |id: &MemberId| *id != request.member && !halt.members.contains(id);
+            let was_removed = |id: &MemberId| *id != request.member && !halt.keeps_member(*id);
             for id in self.state.members().map(|member| member.id).filter(was_removed).collect::<Vec<_>>() {
                 self.remove_member(id)?;
             }
@@ -62,10 +62,11 @@ impl Tx<'_> {
         Ok(Reply::Done)
     }
 
-    /// The user runs the recovery on the host of `request.member`, so that one needs no witness.
+    /// The remaining control nodes have the whole state, so a doubt would protect nothing from their agents.
     fn doubt_nodes(&mut self, request: &NewIncarnation) -> Result<(), RefusalReason> {
         for node in self.state.nodes().cloned().collect::<Vec<_>>() {
-            let is_in_doubt = request.revokes_access && node.member != Some(request.member);
+            let is_control_node = node.member.is_some_and(|member| !self.state.is_removed_member(member));
+            let is_in_doubt = request.revokes_access && !is_control_node;
             let standing = if is_in_doubt { Standing::Unconfirmed } else { Standing::Confirmed };
             self.edit_node(node.id, |node| node.host.standing = Some(standing))?;
         }
@@ -85,13 +86,6 @@ impl Tx<'_> {
                     )?;
                 }
             }
-        }
-        Ok(Reply::Done)
-    }
-
-    pub(super) fn confirm_nodes(&mut self) -> CommandResult {
-        for id in self.state.nodes().map(|node| node.id).collect::<Vec<_>>() {
-            self.edit_node(id, |node| node.host.confirm())?;
         }
         Ok(Reply::Done)
     }

@@ -82,6 +82,7 @@ fn applied(deployment: &Deployment, change: &DeploymentChange) -> Option<String>
 const fn node_action(update: &NodeUpdate) -> Option<&'static str> {
     match update {
         NodeUpdate { lost: true, .. } => Some("declared lost"),
+        NodeUpdate { admit: true, .. } => Some("admitted"),
         NodeUpdate { drain: Some(_), .. } => Some("drained"),
         NodeUpdate { schedulable: Some(false), .. } => Some("cordoned"),
         NodeUpdate { schedulable: Some(true), .. } => Some("uncordoned"),

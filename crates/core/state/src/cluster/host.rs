@@ -80,8 +80,6 @@ pub enum HostCommand {
     Halt(crate::Halt),
     /// Removes and replaces nodes again, as the roster of an agent shows it.
     RepeatLostChanges(Roster),
-    /// An admitted agent has shown its roster from before the restore, so the remaining nodes were not removed.
-    ConfirmNodes {},
 }
 
 /// The request of an agent to run a node.
@@ -148,7 +146,7 @@ impl Node {
         if !self.accepts_key(&request.key) {
             return Err(reason!(NodeReplaced, node = self.name));
         }
-        if self.needs_confirmation() {
+        if self.awaits_admission() {
             return Err(reason!(NodeUnconfirmed, node = self.name));
         }
         let Some(known) = self.host.fingerprint.filter(|_| self.boot != request.run) else { return Ok(LedgerState::Complete) };

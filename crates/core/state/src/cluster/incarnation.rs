@@ -55,6 +55,11 @@ pub struct Drill {
 }
 
 impl Halt {
+    /// Whether the witness still knows this control node. One without a roster proves no removal.
+    pub fn keeps_member(&self, id: MemberId) -> bool {
+        self.members.is_empty() || self.members.contains(&id)
+    }
+
     pub fn is_later_than(&self, other: &Self) -> bool {
         (self.generation.number(), self.seen_at) > (other.generation.number(), other.seen_at)
     }

@@ -34,11 +34,22 @@ pub struct NodeUpdate {
     pub until_return: bool,
     /// The drain is for a shutdown of the host.
     pub shutdown: bool,
+    /// Admits the host after a restore. See [`crate::Node::awaits_admission`].
+    pub admit: bool,
 }
 
 impl NodeUpdate {
     /// An update that changes nothing.
     pub fn new(node: NodeId) -> Self {
-        Self { node, labels: None, schedulable: None, drain: None, lost: false, until_return: false, shutdown: false }
+        Self {
+            node,
+            labels: None,
+            schedulable: None,
+            drain: None,
+            lost: false,
+            until_return: false,
+            shutdown: false,
+            admit: false,
+        }
     }
 }

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use ring_types::{ClusterIncarnation, MemberId, NodeId, NodeStatus, Timestamp};
+use ring_types::{ClusterIncarnation, MemberId, NodeId, Timestamp};
 
-use crate::{KeyDigest, MemberState, Node, NodeHost, State};
+use crate::{KeyDigest, MemberState, Node, State};
 
 /// All nodes that the cluster admitted at one time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct ListedNode {
 pub enum Standing {
     /// Only the copy says so.
     Unconfirmed,
-    /// It ran at the restore, or an agent or the user knew of no removal.
+    /// An administrator has said so, or it is a control node of the new incarnation.
     Confirmed,
 }
 
@@ -40,16 +40,19 @@ pub enum LostChange {
     Replaced(NodeId, KeyDigest),
 }
 
-impl NodeHost {
-    pub(crate) fn confirm(&mut self) {
-        self.standing = self.standing.and(Some(Standing::Confirmed));
-    }
-}
-
 impl Node {
-    /// A host that was removed is usually off during the restore, and can return much later.
-    pub(crate) fn needs_confirmation(&self) -> bool {
-        self.host.standing == Some(Standing::Unconfirmed) && self.status == NodeStatus::Lost
+    /// Whether the host gets nothing until an administrator admits it. No agent can replace that step, because each one can be a
+    /// removed host whose roster is as old as the copy.
+    pub fn awaits_admission(&self) -> bool {
+        self.host.standing == Some(Standing::Unconfirmed)
+    }
+
+    pub(crate) fn end_wait_for_admission(&mut self, now: Timestamp) {
+        if self.awaits_admission() {
+            self.host.standing = Some(Standing::Confirmed);
+            // The grace period starts only now, because the agent could not connect.
+            self.silent_since = self.silent_since.and(Some(now));
+        }
     }
 
     fn has_host_since(&self) -> Timestamp {
@@ -77,10 +80,5 @@ impl State {
             Some(_) => None,
         };
         self.nodes().filter(|node| is_known_to_roster(node)).filter_map(|node| lost_change(node)).collect()
-    }
-
-    /// Whether the agent that shows this roster can speak for nodes that nothing has confirmed yet.
-    pub fn is_confirmed_by(&self, roster: &Roster) -> bool {
-        roster.generation != self.incarnation() && self.nodes().any(|node| node.host.standing == Some(Standing::Unconfirmed))
     }
 }

@@ -238,7 +238,7 @@ impl ImageCommand {
 impl HostCommand {
     fn properties(&self) -> Properties<'_> {
         let (access, objects) = match self {
-            Self::Register(_) | Self::NoteCopy { .. } | Self::Halt(_) | Self::ConfirmNodes {} => (Unchanged, Objects::None),
+            Self::Register(_) | Self::NoteCopy { .. } | Self::Halt(_) => (Unchanged, Objects::None),
             // The reply names the replaced node.
             Self::Replace(_) | Self::RepeatLostChanges(_) => (Revoked, Objects::None),
             Self::DeleteEmptyVolume { id, .. } => (Unchanged, Objects::Volume(*id)),

@@ -47,7 +47,7 @@ impl NetworkIndex {
 impl State {
     /// Updates the peer of a changed or deleted node.
     pub(crate) fn index_peer(&mut self, id: NodeId) {
-        let peer = self.node(id).and_then(|node| {
+        let peer = self.node(id).filter(|node| !node.awaits_admission()).and_then(|node| {
             Some(Peer {
                 node: id,
                 name: node.name.clone(),

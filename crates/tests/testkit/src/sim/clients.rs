@@ -107,6 +107,7 @@ impl Sim {
                 lost: false,
                 until_return: false,
                 shutdown: false,
+                admit: false,
             }),
         );
     }
@@ -139,6 +140,7 @@ impl Sim {
                 lost: false,
                 until_return: false,
                 shutdown: false,
+                admit: false,
             };
             self.propose(Origin::Client, request, Command::UpdateNode(update));
         }

@@ -421,8 +421,8 @@ reasons! {
         "the cluster runs from an old copy of its data, which lacks changes that node '{node}' has seen, so it changes nothing; \
          run `ring cluster recover` on a control node";
     1701 NodeUnconfirmed { node } Invalid
-        "the cluster was restored, and no other host confirms that node '{node}' was not removed since; to admit it with its \
-         data, run `ring host add ADDRESS --replace {node}`";
+        "the cluster was restored from a copy, which does not know whether node '{node}' was removed or replaced since; \
+         if it was not, run `ring node admit {node}`";
 
     1800 NoSuchSlot { deployment, slot } Invalid
         "deployment '{deployment}' has no slot {slot}; only workers have slots, and `ring ps -o wide` shows them";

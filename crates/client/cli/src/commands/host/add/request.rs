@@ -76,7 +76,7 @@ pub(crate) struct Add {
     /// File with the secret key of the lost cluster [default: the copy that --new has stored for this context]
     #[arg(long, value_name = "FILE", requires = "restore")]
     pub(super) secret_key_file: Option<PathBuf>,
-    /// Keep the passwords, tokens and trust rules of the snapshot; use it only if you have revoked none since
+    /// Keep the passwords, tokens, trust rules and hosts of the snapshot; use it only if you have revoked or removed none since
     #[arg(long, requires = "restore")]
     pub(super) keep_access: bool,
 }
