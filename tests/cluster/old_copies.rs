@@ -182,8 +182,7 @@ fn a_recovery_returns_no_access_that_was_revoked_after_the_copy() {
     for old in [token.trim(), cluster.token()] {
         assert_eq!(cluster.cli().clone().env("RING_TOKEN", old).line("ps").unwrap().code, Some(2));
     }
-    let nodes = admin.ok(["node", "list"]).unwrap();
-    assert!(nodes.contains(cluster.agent(0).name()) && !nodes.contains(removed.name()), "{nodes}");
+    assert_eq!(admin.ok(["node", "list", "-o", "name"]).unwrap(), cluster.agent(0).name());
     let admit = format!("node admit {}", cluster.agent(0).name());
     wait::until(IN_TIME, "the next step", || admin.line("status").is_ok_and(|status| status.stdout.contains(&admit))).unwrap();
     admin.line(&admit).unwrap().ok().unwrap();

@@ -1298,6 +1298,7 @@ export interface components {
             total: number;
         };
         NodePatch: {
+            admit?: boolean;
             drain?: components["schemas"]["DrainRequest"] | null;
             labels?: {
                 [key: string]: string | null;

@@ -11,11 +11,10 @@ use ring_types::{InstanceState, Interruption, NodeInfo, OneOff, Revision, Span, 
 
 use crate::{AT, DEPLOYMENT, INSTANCE, LATER, NODE, OLDER, USER, object, release, spec};
 
-pub(crate) fn commands() -> [(&'static str, Command); 6] {
+pub(crate) fn commands() -> [(&'static str, Command); 7] {
     let interruption = Some(Interruption::HostShutdown);
     let report = InstanceReport { interruption, ..InstanceReport::new(INSTANCE, InstanceState::Exited) };
-    let update =
-        NodeUpdate { drain: Some(Span::seconds(90)), until_return: true, shutdown: true, admit: true, ..NodeUpdate::new(NODE) };
+    let update = NodeUpdate { drain: Some(Span::seconds(90)), until_return: true, shutdown: true, ..NodeUpdate::new(NODE) };
     let reasons = [RejectionReason::Kept, RejectionReason::NodeLimit].map(|reason| RejectedNodes { reason, nodes: 1 });
     let failure = Some(PlacementFailure { missing: 1, reasons: reasons.into() });
     let mut job = spec::plain();
@@ -27,6 +26,7 @@ pub(crate) fn commands() -> [(&'static str, Command); 6] {
     service.health_checks[0].start_interval = Some(Span::seconds(2));
     (partial.partial, partial.deployments) = (true, vec![ApplyDeployment::new(DEPLOYMENT, Arc::new(service))]);
     [
+        ("update_node_admit", Command::UpdateNode(NodeUpdate { admit: true, ..NodeUpdate::new(NODE) })),
         (
             "apply_one_off",
             Command::Apply { namespaces, configs, secrets, deployments: vec![job], force: false, rollout_deadline: None },
