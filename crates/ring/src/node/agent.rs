@@ -61,7 +61,9 @@ async fn load_and_run(
 
 /// The host with the real path of its directory, for processes that outlive this one.
 pub(super) fn public(settings: &NodeSettings, host: &AgentHost) -> AgentHost {
-    AgentHost { data_dir: settings.paths.data_dir.join(AgentHost::DIR), ..host.clone() }
+    let dir = settings.paths.data_dir.join(AgentHost::DIR);
+    // They have another working directory.
+    AgentHost { data_dir: std::path::absolute(&dir).unwrap_or(dir), ..host.clone() }
 }
 
 /// `ring cluster join --role agent`
