@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::common::{World, deployment_id, instance_id, name, node_id, worker};
 use proptest::prelude::*;
-use ring_state::{Action, Command, NetworkSnapshot, Reply, State};
+use ring_state::{Action, Command, NetworkSnapshot, NodeUpdate, Reply, State};
 use ring_types::network::{AddressPlan, NetworkView, NodeNetwork, NodeTunnel, subnet_of};
 use ring_types::{ExitOutcome, Goal, InstanceState, NetworkMode, NodeInfo, RuntimeKind, Span, Specification, StopCause};
 
@@ -66,6 +66,14 @@ fn only_nodes_without_a_conflict_become_peers() {
     assert_eq!(blocks(&world), ["10.24.0.0/21", "10.24.8.0/21"]);
     world.run(Command::RemoveNode { node: node_id(4) });
     assert_eq!(blocks(&world), ["10.24.0.0/21"]);
+}
+
+#[test]
+fn a_host_of_a_restored_copy_is_no_peer_before_its_admission() {
+    let mut world = cluster();
+    world.run(Command::BeginGeneration(crate::rosters::restore()));
+    world.run(Command::UpdateNode(NodeUpdate { admit: true, ..NodeUpdate::new(node_id(1)) }));
+    assert_eq!(view(&world.state, 1).peers.values().map(|peer| peer.node).collect::<Vec<_>>(), [node_id(1)]);
 }
 
 #[test]

@@ -53,7 +53,7 @@ impl World {
     }
 }
 
-fn restore() -> NewIncarnation {
+pub(crate) fn restore() -> NewIncarnation {
     NewIncarnation { revokes_access: true, ..incarnation(second(), 1) }
 }
 
