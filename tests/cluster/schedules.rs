@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 pub(crate) const EACH_SECOND: &str = "* * * * * *";
 /// A time that does not occur during a test.
-const LEAP_DAY: &str = "17 3 29 2 *";
+pub(crate) const LEAP_DAY: &str = "17 3 29 2 *";
 
 /// Returns the runs of a schedule, newest first.
 pub(crate) fn runs(cluster: &Cluster, id: &str) -> Vec<Value> {

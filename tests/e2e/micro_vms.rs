@@ -39,14 +39,18 @@ fn start(name: &str) -> Option<(Lab, Cluster)> {
     copy_image_files(lab.docker("a1"), &dir.join("root"));
     fs::write(dir.join("vmlinux"), "an unused kernel").unwrap();
     let standin = cli::binary().unwrap().with_file_name("ring-vm-standin");
-    let script = format!("#!/bin/sh\nexec {} --standin-root {} \"$@\"\n", standin.display(), dir.join("root").display());
-    let vmm = dir.join("cloud-hypervisor");
-    fs::write(&vmm, script).unwrap();
-    fs::set_permissions(&vmm, fs::Permissions::from_mode(0o755)).unwrap();
+    let simulate = |name: &str, arguments: &str| {
+        let program = dir.join(name);
+        fs::write(&program, format!("#!/bin/sh\nexec {} {arguments} \"$@\"\n", standin.display())).unwrap();
+        fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
+        program
+    };
     let config = format!(
-        "[server.runtime.cloud_hypervisor]\nenabled = true\nbinary_path = \"{}\"\nkernel_path = \"{}\"\nnetwork.enabled = false\n",
-        vmm.display(),
-        dir.join("vmlinux").display()
+        "[server.runtime.cloud_hypervisor]\nenabled = true\nbinary_path = {:?}\nvirtiofsd_path = {:?}\nkernel_path = {:?}\n\
+         network.enabled = false\n",
+        simulate("cloud-hypervisor", &format!("--standin-root {}", dir.join("root").display())).display().to_string(),
+        simulate("virtiofsd", "--standin-virtiofsd").display().to_string(),
+        dir.join("vmlinux").display().to_string()
     );
     let options = Options::default().config(&config).env("RING_AUTOSCALE_PAUSE", "1s");
     let cluster = Cluster::in_lab_with(&lab, &lab_cluster::CONTROLS, &AGENTS, &options).unwrap();
@@ -97,6 +101,23 @@ fn a_job_in_a_micro_vm_keeps_its_code_while_its_agent_is_killed() {
     let logs = cluster.cli().ok(["deployment", "logs", &id]).unwrap();
     assert_eq!((logs.matches("begun").count(), logs.matches("done").count()), (1, 1), "{logs}");
     wait::until(IN_TIME, "the VMM to stop", || count_vmms(&lab) == 0).unwrap();
+}
+
+#[test]
+fn a_job_in_a_micro_vm_reads_and_writes_artifacts() {
+    let Some((lab, cluster)) = start("vm-artifacts") else { return };
+    let mut jobs = [("first", "echo one >/out/file"), ("second", "cp /artifacts/first/file /out/copy")]
+        .map(|(name, script)| vm_deployment("job", name, script));
+    for job in &mut jobs {
+        job["artifacts"] = "/out".into();
+    }
+    jobs[1]["depends_on"] = json!([{ "deployment": "first" }]);
+    for id in cluster.apply(&manifest(jobs)).unwrap() {
+        cluster.wait_status(&id, "completed").unwrap();
+    }
+    let dir = lab.dir().join("fetched");
+    cluster.ring(&format!("deployment artifacts test/second {}", dir.display())).unwrap();
+    assert_eq!(fs::read_to_string(dir.join("copy")).unwrap(), "one\n");
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //!
 //! The lab needs root and Docker. Without them, each test prints `SKIPPED: …`. With `RING_REQUIRE_LAB=1`, it fails instead.
 
+mod artifacts;
 mod broken_engine;
 mod compose;
 mod databases;

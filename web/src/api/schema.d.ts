@@ -119,6 +119,10 @@ export interface components {
             snapshots?: components["schemas"]["BackupStatus"] | null;
             suspended: boolean;
         };
+        Blob: {
+            digest: string;
+            size: number;
+        };
         BlobUpload: {
             digest: string;
             offset: number;
@@ -393,6 +397,7 @@ export interface components {
             allow_from?: string[];
             anonymous_volumes?: string[];
             autoscale?: components["schemas"]["Autoscale"] | null;
+            chain?: string | null;
             command?: string[];
             conditions?: components["schemas"]["Condition"][];
             config?: components["schemas"]["ImageConfig"];
@@ -684,6 +689,11 @@ export interface components {
         };
         InstanceRole: "primary" | "standby" | "second_primary";
         InstanceState: "assigned" | "claimed" | "preparing" | "starting" | "running" | "lost" | "exited" | "removed";
+        JobArtifacts: {
+            archive?: components["schemas"]["Blob"] | null;
+            index: number;
+            message?: string | null;
+        };
         JobIndex: {
             attempts: number;
             exit_status?: components["schemas"]["ExitStatus"] | null;
@@ -900,6 +910,7 @@ export interface components {
         };
         ManifestDeployment: {
             anonymous_volumes?: "keep" | "replace";
+            artifacts?: string;
             autoscale?: components["schemas"]["ManifestAutoscale"];
             build?: components["schemas"]["ManifestBuild"] | string;
             cap_add?: (string | number | boolean)[];
@@ -1364,6 +1375,7 @@ export interface components {
         };
         Overlap: "skip" | "allow" | "replace" | "queue";
         OverviewRow: {
+            chain?: string | null;
             created_at: components["schemas"]["Timestamp"];
             desired: number;
             exit_code?: number | null;
@@ -1533,7 +1545,7 @@ export interface components {
             duration: components["schemas"]["Duration"];
             target: string;
         };
-        Reason: "exit_code" | "signal" | "oom_killed" | "timeout" | "max_failed" | "cancelled" | "replaced" | "drained" | "disconnected" | "unhealthy" | "stopped_by_check" | "host_shutdown" | "engine_restarted" | "interrupted" | "host_memory" | "client_lost" | "node_lost" | "node_removed" | "ledger_lost" | "instance_vanished" | "vm_lost" | "host_restarted" | "cluster_restored" | "unknown" | "image_not_found" | "image_pull" | "create" | "network" | "config" | "file_system" | "node_gone" | "other" | "not_placed" | "insufficient_resources" | "no_matching_node" | "runtime_unavailable" | "replacing" | "queued" | "dependency_waiting" | "dependency_missing" | "dependency_failed" | "volume_outdated" | "drill" | "unproven" | "stopped" | "scaled_to_zero" | "slot_stopped" | "scheduled" | "suspended" | "schedule" | "rolling_out" | "canary_waiting" | "canary_observing" | "keeping_previous" | "rollout_deadline" | "route_not_moved" | "canary_errors" | "canary_unobserved" | "crash_loop_back_off" | "create_container_error" | "config_error" | "file_system_error";
+        Reason: "exit_code" | "signal" | "oom_killed" | "timeout" | "artifacts_lost" | "max_failed" | "cancelled" | "replaced" | "drained" | "disconnected" | "unhealthy" | "stopped_by_check" | "host_shutdown" | "engine_restarted" | "interrupted" | "host_memory" | "client_lost" | "node_lost" | "node_removed" | "ledger_lost" | "instance_vanished" | "vm_lost" | "host_restarted" | "cluster_restored" | "unknown" | "image_not_found" | "image_pull" | "create" | "network" | "config" | "file_system" | "node_gone" | "other" | "not_placed" | "insufficient_resources" | "no_matching_node" | "runtime_unavailable" | "replacing" | "queued" | "dependency_waiting" | "dependency_missing" | "dependency_failed" | "volume_outdated" | "drill" | "unproven" | "stopped" | "scaled_to_zero" | "slot_stopped" | "scheduled" | "suspended" | "schedule" | "rolling_out" | "canary_waiting" | "canary_observing" | "keeping_previous" | "rollout_deadline" | "route_not_moved" | "canary_errors" | "canary_unobserved" | "crash_loop_back_off" | "create_container_error" | "config_error" | "file_system_error";
         Rebalance: {
             moves: components["schemas"]["Move"][];
             revision?: number;
@@ -1661,6 +1673,17 @@ export interface components {
             manual: boolean;
             schedule: string;
             scheduled_at: components["schemas"]["Timestamp"];
+            step?: string | null;
+        };
+        RunStep: {
+            exit_status?: components["schemas"]["ExitStatus"] | null;
+            finished_at?: components["schemas"]["Timestamp"] | null;
+            id: components["schemas"]["Id"];
+            name: string;
+            reason?: components["schemas"]["Reason"] | null;
+            started_at?: components["schemas"]["Timestamp"] | null;
+            status: components["schemas"]["DeploymentStatus"];
+            step: string;
         };
         RuntimeKind: "docker" | "podman" | "cloud-hypervisor" | "process";
         RuntimeReport: {
@@ -1690,6 +1713,7 @@ export interface components {
             reason?: components["schemas"]["Reason"] | null;
             scheduled_at: components["schemas"]["Timestamp"];
             status: components["schemas"]["DeploymentStatus"];
+            steps?: components["schemas"]["RunStep"][];
         };
         ScheduleSpec: {
             catch_up: components["schemas"]["Duration"];

@@ -166,7 +166,7 @@ fn assignment(state: &State, instance: &Instance, jobs: &mut BTreeSet<Deployment
         gpus: instance.gpus.clone(),
         network_address: instance.network_address.map(u32::from),
         namespace_key: state.namespace(&deployment.spec.namespace).map(|namespace| namespace_key(namespace)),
-        schedule: deployment.run.as_ref().map_or_default(|run| run.schedule.to_string()),
+        schedule: deployment.run.as_ref().map_or_default(|_| deployment.manifest_name().to_string()),
     })
 }
 

@@ -61,7 +61,7 @@ fn add_data(
         used_data: state.used_destinations(deployment, instance.slot),
         data_paths: state.required_data_paths(deployment).cloned().unwrap_or_default(),
         known_successors: successors.map(ToString::to_string).collect(),
-        images: stored_images(state, deployment, instance.node)?,
+        images: stored_images(state, deployment, instance.node)?.into_iter().chain(artifacts(state, deployment)?).collect(),
         other_uploads: other_uploads(state, spec),
         ..granted
     })
@@ -76,6 +76,13 @@ pub fn stored_images(state: &State, deployment: &Deployment, node: NodeId) -> Re
     let copy = state.image_copy(deployment).filter(|copy| state.node(node).is_some_and(|node| copy.runs_on(&node.info.platform)));
     let needed = state.needed_images(deployment).chain(copy.map(|copy| (COPY_KEY, Some(copy))));
     needed.map(|(text, image)| Ok((text.to_owned(), image.ok_or_else(|| unknown(text))?.contents.to_wire()))).collect()
+}
+
+/// Returns the artifacts of the dependencies, by their paths in the instance.
+fn artifacts(state: &State, job: &Deployment) -> Result<Vec<(String, ImageContents)>, String> {
+    let found =
+        state.artifacts_for(job).map_err(|name| format!("its dependency '{name}' has no artifacts until it completes again"))?;
+    Ok(found.into_iter().map(|(path, image)| (path, image.contents.to_wire())).collect())
 }
 
 /// Returns the uploads that other deployments apply to named volumes. A restart must not undo them in a shared volume.

@@ -3,6 +3,7 @@
 //! [`Disk`] has the files of one control node. [`Blobs`] adds the other control nodes and the state. See
 //! `docs/design/runtimes.md#stored-images`.
 
+mod artifacts;
 mod backup;
 mod blobs;
 mod config;

@@ -7,13 +7,15 @@ use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
 use ring_dispatcher::PeerAuthorizer;
 use ring_proto::agent::v1::blob_service_server::{BlobService, BlobServiceServer};
-use ring_proto::agent::v1::{BlobPart, ReadBlobRequest};
+use ring_proto::agent::v1::{ArtifactPart, ArtifactsStored, BlobPart, ReadBlobRequest};
 use ring_proto::cluster::v1::blob_peer_service_server::{BlobPeerService, BlobPeerServiceServer};
 use ring_proto::cluster::v1::{BlobKeys, BlobProgress, BlobsFound, BlobsReleased, BlobsStored, PeerBlobPart};
-use ring_state::State;
+use ring_state::{KeyDigest, State};
+use ring_types::NodeId;
 use tokio::sync::Semaphore;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, Streaming};
 
+use crate::artifacts::next_part;
 use crate::blobs::Blobs;
 use crate::error::Error;
 use crate::key::BlobKey;
@@ -47,6 +49,11 @@ impl BlobApi {
     }
 }
 
+/// The certificate of a replaced host still names the node.
+fn is_host(state: &State, node: NodeId, key: Option<KeyDigest>) -> bool {
+    state.node(node).zip(key).is_some_and(|(node, key)| node.accepts_key(&key) && !node.awaits_admission())
+}
+
 fn messages<T: Send + 'static>(parts: Parts, message: fn(Part, u32) -> T) -> Response<Messages<T>> {
     let next = move |mut parts: Parts| async move { Ok(parts.next().await?.map(|(part, size)| (message(part, size), parts))) };
     Response::new(stream::try_unfold(parts, next).boxed())
@@ -60,12 +67,7 @@ impl BlobService for BlobApi {
         let (node, host_key) = (self.guard.authorize_node(&request)?, PeerAuthorizer::peer(&request)?.key);
         let ReadBlobRequest { namespace, digest, offset } = request.into_inner();
         let key = BlobKey::parse(&namespace, &digest)?;
-        let may_read = |state: &State| {
-            // The certificate of a replaced host still names the node.
-            let is_host =
-                state.node(node).zip(host_key).is_some_and(|(node, key)| node.accepts_key(&key) && !node.awaits_admission());
-            is_host && state.node_needs_blob(node, &key.namespace, &digest)
-        };
+        let may_read = |state: &State| is_host(state, node, host_key) && state.node_needs_blob(node, &key.namespace, &digest);
         // The local state can be older than the assignment.
         if !may_read(&self.blobs.store.local_state()) && !may_read(&self.blobs.store.read().await.map_err(Error::unavailable)?) {
             return Err(Status::permission_denied(format!("no instance of this node uses blob {digest} of '{namespace}'")));
@@ -77,6 +79,25 @@ impl BlobService for BlobApi {
             frame: part.frame,
             size,
         }))
+    }
+
+    async fn store_artifacts(&self, request: Request<Streaming<ArtifactPart>>) -> Reply<ArtifactsStored> {
+        let (node, host_key) = (self.guard.authorize_node(&request)?, PeerAuthorizer::peer(&request)?.key);
+        let mut parts = request.into_inner();
+        let first = next_part(&mut parts).await?.ok_or_else(|| Status::aborted("the request has no data"))?;
+        let state = self.blobs.store.read().await.map_err(Error::unavailable)?;
+        let instance = first.instance_id.parse().ok().and_then(|id| state.instance(id));
+        let job = instance.filter(|one| one.node == node && is_host(&state, node, host_key)).and_then(|one| {
+            state
+                .deployment(one.deployment)
+                .filter(|job| job.spec.artifacts.is_some())
+                .map(|job| (job.spec.namespace.clone(), one.id))
+        });
+        let (namespace, instance) = job.ok_or_else(|| Status::permission_denied("this node has no such job with artifacts"))?;
+        // A long upload must not keep old rows in memory.
+        drop(state);
+        self.blobs.store_artifacts((&namespace, instance), first, parts).await?;
+        Ok(Response::new(ArtifactsStored {}))
     }
 }
 

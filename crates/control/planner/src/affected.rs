@@ -61,7 +61,9 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State) -> BTreeSet<Depl
             // A slot that no longer has a home can use any node.
             RowKey::SlotHome(key) if state.slot_home(key).is_none() => {
                 found.extend(state.deployments_named(&key.namespace, &key.name).map(|d| d.id));
-                found.extend(state.runs_of(&key.namespace, &key.name).filter(|run| state.is_unfinished(run)).map(|run| run.id));
+                let schedule = state.deployment_named(&key.namespace, &key.name).and_then(|one| one.spec.schedule_name());
+                let runs = state.runs_of(&key.namespace, schedule.unwrap_or(&key.name));
+                found.extend(runs.filter(|run| state.is_unfinished(run)).map(|run| run.id));
             }
             _ => {}
         }

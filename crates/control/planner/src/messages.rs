@@ -116,7 +116,7 @@ pub(crate) fn ended_unready(name: &str) -> String {
 
 /// The dependency is a scheduled job.
 pub(crate) fn dependency_is_scheduled(name: &str) -> String {
-    format!("dependency '{name}' has a schedule and never completes: remove it from depends_on")
+    format!("dependency '{name}' runs on a schedule: apply both in one manifest, or remove it from depends_on")
 }
 
 /// The dependency has failed.

@@ -13,7 +13,7 @@ message! {
 oneof! {
     ImageCommand => ImageCommand in image_command {
         values { Push }
-        records { Delete { namespace, image } }
+        records { Delete { namespace, image }, StoreArtifacts { instance, contents } }
         tuples {}
     }
 }

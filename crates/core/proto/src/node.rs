@@ -14,7 +14,7 @@ message! {
     RuntimeReport => RuntimeReport { kind, version, problem }
     InstanceReport => InstanceReport {
         instance, state, address, image_digest, started_at, exit, health, cut_off, prepared, volumes, process_ended, obstacle,
-        pull, interruption, memory_kills, local_image, data_paths, lost_files, listener, lost_output,
+        pull, interruption, memory_kills, local_image, data_paths, lost_files, listener, lost_output, lost_artifacts,
     }
     PullProgress => PullProgress { bytes, total }
     Health => Health { ready, failing, unproven, is_primary }

@@ -29,7 +29,7 @@ message! {
     SlotHome => SlotHome { namespace, name, owner, slot, node, folders, volumes, used, updated_at, version }
     Precedent => Precedent { namespace, name, has_data, data_paths, guarded_routes, local_ports, deleted, release, updated_at, version }
     ScheduleProgress => ScheduleProgress { handled_until, suspended }
-    Run => Run { schedule, scheduled_at, manual, exclusive, replaced }
+    Run => Run { schedule, step, scheduled_at, manual, exclusive, replaced }
     Canary => Canary { ready_at, promoted_at, switched }
     PreviousVersion => Previous { spec, registry_password, volume_origin, image_digest, configs, untested, secrets, completed }
     Scale => Scale { replicas, at }
@@ -43,7 +43,7 @@ message! {
         id, deployment, slot, attempt, node, claim, generation, goal, state, address, image_digest, created_at, started_at, exit,
         stop_cause, health, ready_at, running_since, moving, restarts, start_failures, hold, prepared, gpus, version,
         network_address, volumes, process_ended, stop_requested_at, obstacle, pull, interruption, host_suffix, memory_kills,
-        local_image, listener, lost_output, primary_since,
+        local_image, listener, lost_output, lost_artifacts, primary_since,
     }
     Migration => Move { to, order, until, begun }
     Node => Node {

@@ -17,7 +17,7 @@ message! {
         namespace, name, kind, runtime, image, replicas, command, environment, ports, volumes, labels, resources, health_checks,
         config, network, autoscale, placement, restart, timeout, retries, depends_on, on_node_loss, stop_grace,
         stop_on_disconnect, schedule, parallel, concurrency, container, allow_from, routes, reschedule_with_data, update,
-        aliases, stable_name, every_node, node_group, keep_anonymous, round_robin, one_off, private, primary
+        aliases, stable_name, every_node, node_group, keep_anonymous, round_robin, one_off, private, primary, chain, artifacts
         ; logs ; process ; restart_on ; networks
     }
     Networks => Networks { open, internal }

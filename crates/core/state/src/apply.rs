@@ -5,6 +5,7 @@
 
 mod access;
 mod amend;
+mod artifacts;
 mod audit;
 mod authority;
 mod backups;
@@ -39,6 +40,7 @@ mod precedents;
 mod problems;
 mod rerun;
 mod retention;
+mod runs;
 mod schedules;
 mod secret_values;
 mod single_slots;
@@ -59,6 +61,7 @@ use std::sync::Arc;
 
 use ring_types::{DeploymentId, InstanceId, NodeId, RequestId, Revision, Timestamp};
 
+use self::rerun::Steps;
 use crate::commands::properties::Rejection;
 use crate::commands::refusal::reason;
 use crate::consequences::check_consequences;
@@ -242,6 +245,10 @@ impl<'a> Tx<'a> {
     /// The part of [`Self::run`] for the commands that run a stored version again.
     fn renew(&mut self, command: &Command) -> CommandResult {
         match command {
+            Command::RestartDeployment(replacement) | Command::RestartAfterJobs(replacement) if self.is_in_chain(replacement) => {
+                self.rerun_steps(replacement, Steps::FromNamed)
+            }
+            Command::RerunFailed(replacement) if self.is_in_chain(replacement) => self.rerun_steps(replacement, Steps::Failed),
             Command::RestartDeployment(replacement) => self.restart_with_dependents(replacement),
             Command::RestartAfterJobs(replacement) => self.restart_after_jobs(replacement),
             Command::RollbackDeployment(replacement) => self.rollback_member(replacement),

@@ -80,6 +80,7 @@ pub use update::rollout::{PreviousVersion, ReplaceDeployment, Rollout, RolloutPh
 pub use update::strategy::Strategy;
 pub use update::switchover::may_start;
 pub use workloads::attempt_outcome::AttemptOutcome;
+pub use workloads::chain::WholeRun;
 pub use workloads::dependencies::dependency_cycle;
 pub use workloads::image::{ImageCommand, ImageKey, ImageUse, PushImage, StoredImage};
 pub use workloads::job_data::DataIdentities;

@@ -124,7 +124,7 @@ pub struct Deployment {
     pub schedule: Option<ScheduleProgress>,
     /// The schedule that has created this job.
     pub run: Option<Run>,
-    /// Sorts runs and the jobs of concurrency groups by their creation. 0 for other deployments.
+    /// Sorts runs and the jobs of concurrency groups by their creation. The jobs of one run share it. 0 for other deployments.
     pub order: u64,
     /// One bit for each index that completed in a predecessor and does not run again. The lowest bit comes first.
     pub completed_before: Vec<u8>,
@@ -238,6 +238,8 @@ pub struct Instance {
     pub listener: Option<ring_types::Listener>,
     /// See [`crate::InstanceReport::lost_output`].
     pub lost_output: bool,
+    /// Why the cluster lacks the artifacts of this attempt, which has therefore failed.
+    pub lost_artifacts: Option<String>,
     /// The time since which the instance passes the check `primary`, by the clock of the leader.
     pub primary_since: Option<Timestamp>,
     /// The instance has the host name of its slot.

@@ -1,6 +1,8 @@
 //! The life of jobs and workers, from their images to their results.
 
+pub(crate) mod artifacts;
 pub(crate) mod attempt_outcome;
+pub(crate) mod chain;
 pub(crate) mod completion;
 pub(crate) mod dependencies;
 pub(crate) mod finished;

@@ -151,7 +151,7 @@ impl Followed {
                 self.open.insert(instance.id, Step { name: CLAIM, ..step });
             }
         }
-        let is_idle = deployment.deleting || deployment.status.is_final() || deployment.spec.schedule.is_some();
+        let is_idle = deployment.deleting || deployment.status.is_final() || deployment.spec.is_template();
         !is_idle && running < deployment.desired_replicas()
     }
 }

@@ -30,6 +30,7 @@ pub use outcome::interruption::Interruption;
 pub use outcome::reason::Reason;
 pub use outcome::start::{Obstacle, PullProgress};
 pub use outcome::status::{Condition, DeploymentStatus, Goal, InstanceState, StopCause};
+pub use specification::artifacts::Artifacts;
 pub use specification::backup::{BackupLocation, BackupMode, BackupOrigin, BackupPolicy, BucketOptions, Retention, StoredBackup};
 pub use specification::canary::{CanaryPolicy, ErrorRate};
 pub use specification::check::{CheckSpec, Probe};

@@ -1,5 +1,6 @@
 //! The specification of a deployment, with one file for each group of fields.
 
+pub(crate) mod artifacts;
 pub(crate) mod backup;
 pub(crate) mod canary;
 pub(crate) mod check;

@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::AgentConfig;
 use crate::context::{Context, boot_id};
+use crate::data::artifacts::ArtifactFolders;
 use crate::data::blobs::Blobs;
 use crate::data::freezer::Freezer;
 use crate::data::uploads::{self, Uploads};
@@ -195,6 +196,7 @@ pub(crate) fn open_context(
         folders: Folders::open(&config.data_dir),
         volumes: Volumes::new(&config.data_dir),
         blobs: Blobs::new(config, connection.clone()),
+        artifacts: ArtifactFolders::new(config.public_dir()),
         uploads: Uploads::new(config.public_dir()),
         freezer: Freezer::open(&config.data_dir, config.timing, config.host.thaw_guard_command.clone(), stop),
         connection,

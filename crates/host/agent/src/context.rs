@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::AgentTiming;
+use crate::data::artifacts::ArtifactFolders;
 use crate::data::blobs::Blobs;
 use crate::data::freezer::Freezer;
 use crate::data::uploads::Uploads;
@@ -65,6 +66,7 @@ pub(crate) struct Context {
     pub(crate) volumes: Volumes,
     pub(crate) blobs: Arc<Blobs>,
     pub(crate) uploads: Uploads,
+    pub(crate) artifacts: ArtifactFolders,
     pub(crate) freezer: Arc<Freezer>,
     pub(crate) connection: watch::Receiver<Connection>,
     pub(crate) timing: AgentTiming,

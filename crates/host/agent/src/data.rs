@@ -1,5 +1,6 @@
 //! Protects the data of instances on this host: anonymous volumes that slots keep, and host folders.
 
+pub(crate) mod artifacts;
 pub(crate) mod blobs;
 pub(crate) mod file;
 pub(crate) mod folders;

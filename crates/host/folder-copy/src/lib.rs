@@ -6,6 +6,7 @@
 #![cfg(target_os = "linux")]
 
 mod archive;
+pub mod artifacts;
 mod attributes;
 mod contents;
 mod destination;

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod archives;
+mod artifacts;
 mod common;
 mod invalid_archives;
 mod layers;

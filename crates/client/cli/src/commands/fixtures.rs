@@ -140,6 +140,7 @@ pub(crate) fn worker() -> Deployment {
         stop_on_disconnect: None,
         options: DeploymentOptions::default(),
         run: None,
+        chain: None,
         indexes: None,
         parent_id: None,
         rollout: None,

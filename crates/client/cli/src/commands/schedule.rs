@@ -15,6 +15,8 @@ use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::format::{Format, ListArgs, OutputArgs};
 use crate::output::{ListView, ObjectView, Page, Reply, print_data, print_page};
+use crate::resolve::Named as _;
+use crate::rows::RunRow;
 use crate::time::parse_duration;
 
 /// `ring schedule`
@@ -23,7 +25,7 @@ pub(crate) enum ScheduleCommand {
     /// List scheduled jobs with their next and last runs
     #[command(visible_alias = "ls")]
     List(List),
-    /// List the runs of a scheduled job, newest first
+    /// List the runs of a scheduled job with their steps, newest first
     Runs(Runs),
     /// Start a run now, even if the schedule is suspended
     Run(Run),
@@ -74,7 +76,7 @@ pub(crate) struct Run {
     /// Environment variable for this run; without a value, it gets the value of this environment; can be repeated
     #[arg(short, long = "env", value_name = "KEY[=VALUE]", value_parser = parse_variable)]
     environment: Vec<(String, String)>,
-    /// Wait until the run has completed; fail if it fails
+    /// Wait until all steps of the run have ended; fail if one fails
     #[arg(long)]
     wait: bool,
     /// Wait, and print the output of the run
@@ -109,14 +111,16 @@ async fn list(client: &Client, args: List) -> Result<Reply, CliError> {
 async fn list_runs(client: &Client, args: Runs) -> Result<Reply, CliError> {
     let schedule = args.schedule.find(client).await?;
     if args.output.watch {
-        return show_list(args.output, async || client.schedule(schedule.id).await.map(|found| found.runs)).await;
+        let format = args.output.format();
+        return show_list(args.output, async || client.schedule(schedule.id).await.map(|found| RunRow::all(found.runs, format)))
+            .await;
     }
     Ok(match args.output.format() {
         Format::Name => Reply::lines(schedule.runs.iter().map(|run| format!("{}/{}", schedule.namespace, run.name)).collect()),
         Format::Table | Format::Wide if schedule.runs.is_empty() => {
-            Reply::default().note(format!("no runs; {}", start_hint(&schedule))).note(next_run_line(&schedule))
+            Reply::default().note(format!("no runs; {}", start_hint(&schedule.full_name()))).note(next_run_line(&schedule))
         }
-        format => Reply::view(ListView(schedule.runs), format),
+        format => Reply::view(ListView(RunRow::all(schedule.runs, format)), format),
     })
 }
 

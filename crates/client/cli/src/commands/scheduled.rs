@@ -20,20 +20,34 @@ pub(super) fn next_run_line(schedule: &Schedule) -> String {
 }
 
 /// The next step for a user who wants to run a scheduled job.
-pub(super) fn start_hint(job: &impl Named) -> String {
-    format!("start a run with: ring schedule run {}", job.full_name())
+pub(super) fn start_hint(schedule: &str) -> String {
+    format!("start a run with: ring schedule run {schedule}")
 }
 
-/// Replaces a scheduled job by its latest run. Queued runs are skipped if there is another one, because they have no output.
+/// The full name of the scheduled job whose runs copy this job. None for all other deployments.
+pub(super) fn schedule_of(job: &Deployment) -> Option<String> {
+    job.schedule_name().map(|name| format!("{}/{name}", job.namespace))
+}
+
+/// Replaces a scheduled job or a step by its job in the latest run. Queued runs are skipped if there is another one, because they
+/// have no output.
 pub(super) async fn latest_run_or_self(client: &Client, job: Deployment) -> Result<Deployment, CliError> {
-    if job.options.schedule.is_none() {
-        return Ok(job);
-    }
-    let runs = client.schedule(job.id).await?.runs;
-    let Some(run) = runs.iter().find(|run| run.reason != Some(Reason::Queued)).or(runs.last()) else {
-        let message = format!("schedule '{}' has no runs", job.full_name());
-        return Err(CliError::Failed { message, details: Vec::new(), hint: Some(start_hint(&job)) });
+    let Some(schedule) = schedule_of(&job) else { return Ok(job) };
+    let runs = if job.chain.is_some() {
+        let all = client.schedules(Some(&job.namespace)).await?;
+        all.into_iter().find(|one| one.full_name() == schedule).map_or_default(|one| one.runs)
+    } else {
+        client.schedule(job.id).await?.runs
     };
-    print_note(&format!("latest run: {}/{}", job.namespace, run.name));
-    Ok(client.deployment(run.id).await?)
+    let run = runs.iter().find(|run| run.reason != Some(Reason::Queued)).or(runs.last());
+    let own = run.and_then(|run| match job.chain {
+        Some(_) => run.steps.iter().find(|one| one.step == job.name).map(|one| (one.id, &one.name)),
+        None => Some((run.id, &run.name)),
+    });
+    let Some((id, name)) = own else {
+        let message = format!("schedule '{}' has no runs", job.full_name());
+        return Err(CliError::Failed { message, details: Vec::new(), hint: Some(start_hint(&schedule)) });
+    };
+    print_note(&format!("latest run: {}/{name}", job.namespace));
+    Ok(client.deployment(id).await?)
 }

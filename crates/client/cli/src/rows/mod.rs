@@ -25,6 +25,7 @@ pub(crate) use canary::{canary_step, canary_summary, error_rates};
 pub(crate) use cluster::NodeRow;
 pub(crate) use deployment::{DeploymentView, deployment_summary, status_word};
 pub(crate) use instance::{InstanceRow, exit_text};
+pub(crate) use jobs::RunRow;
 pub(crate) use node_details::NodeView;
 pub(crate) use problems::{event_text, problem_list};
 pub(crate) use release::release_title;

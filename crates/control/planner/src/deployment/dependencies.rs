@@ -141,7 +141,7 @@ fn check_dependency(state: &State, dependent: &Deployment, dependency: &Dependen
     {
         return Some(UnmetDependency::Failed(messages::never_completes(name)));
     }
-    if found.schedule.is_some() {
+    if found.spec.is_template() {
         return Some(UnmetDependency::Failed(messages::dependency_is_scheduled(name)));
     }
     if dependency.condition == Prerequisite::Running && ended_unready(state, found) {
@@ -186,7 +186,7 @@ fn is_met(state: &State, found: &Deployment, condition: Prerequisite) -> bool {
         Prerequisite::Completed => completed,
         Prerequisite::Deployed => {
             let mut others = state.deployments_named(&found.spec.namespace, &found.spec.name).filter(|d| d.id != found.id);
-            let is_done = found.is_in_phase(Phase::Done) && found.schedule.is_none() && found.desired_replicas() > 0;
+            let is_done = found.is_in_phase(Phase::Done) && !found.spec.is_template() && found.desired_replicas() > 0;
             let is_done = is_done || (completed && !found.is_rolling_out());
             is_done && !others.any(|other| state.instances_of(other.id).any(|instance| may_run(instance)))
         }

@@ -1,4 +1,5 @@
-//! Stops a job for a user, or a run for the next run of its schedule. The job keeps its exit status and its output.
+//! Ends a job early: for a user, for the next run of its schedule, or after a failed step of its chain. It keeps its exit status
+//! and its output.
 
 use ring_types::{Condition, DeploymentStatus, Goal, Reason, StopCause};
 
@@ -19,11 +20,17 @@ const REPLACED: Cancellation =
     Cancellation { cause: StopCause::Superseded, reason: Reason::Replaced, message: "a later run of its schedule replaces it" };
 const STOPPED: Cancellation =
     Cancellation { cause: StopCause::ScaledDown, reason: Reason::Cancelled, message: "a user has stopped it" };
+const SKIPPED: Cancellation = Cancellation {
+    cause: StopCause::Cleared,
+    reason: Reason::DependencyFailed,
+    message: "an earlier step of its run has failed",
+};
 
 /// Returns why the job has to end. None also if it has completed before ring could stop it.
 pub(super) fn find(planner: &DeploymentPlanner<'_, '_>) -> Option<Cancellation> {
     let job = planner.deployment;
     let cancellation = if job.stopped { Some(STOPPED) } else { job.is_replaced_run().then_some(REPLACED) };
+    let cancellation = cancellation.or_else(|| planner.state.failed_step_before(job).map(|_| SKIPPED));
     cancellation.filter(|_| !has_completed(planner))
 }
 

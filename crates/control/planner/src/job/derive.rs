@@ -150,6 +150,11 @@ pub(super) fn describe_end(planner: &DeploymentPlanner<'_, '_>, view: &InstanceV
         (Some(exit), Some(AttemptOutcome::Failed)) if view.stop_cause == Some(StopCause::Disconnected) => {
             (Reason::Disconnected, messages::stopped_on_disconnect(&exit.outcome))
         }
+        (Some(exit), _)
+            if let Some(cause) = view.record.and_then(|one| one.lost_artifacts.as_ref()).filter(|_| exit.success()) =>
+        {
+            (Reason::ArtifactsLost, format!("it exited with code 0, but its artifacts are not stored: {cause}"))
+        }
         (Some(exit), Some(AttemptOutcome::Failed)) if exit.success() => {
             (Reason::Interrupted, format!("ring stopped it before it had ended: {}", messages::describe_exit(&exit.outcome)))
         }

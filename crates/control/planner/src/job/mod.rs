@@ -21,6 +21,9 @@ pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
     if let (Some(schedule), Some(progress)) = (&job.spec.schedule, job.schedule) {
         return schedule::plan(planner, schedule, progress);
     }
+    if let Some(chain) = &job.spec.chain {
+        return schedule::plan_step(planner, chain);
+    }
     let before = planner.out.count();
     plan_attempts(planner);
     // Another action can record a late exit status, which starts the retention again.

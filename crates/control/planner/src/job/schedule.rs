@@ -1,7 +1,7 @@
 //! Plans a scheduled job: starts the runs that are due and deletes old ones. The job itself has no instances.
 
-use ring_state::{Action, Cause, Phase, ScheduleProgress};
-use ring_types::{Calendar, DeploymentStatus, Reason, Schedule, Span, Timestamp};
+use ring_state::{Action, Cause, Phase, ScheduleProgress, WholeRun};
+use ring_types::{Calendar, DeploymentStatus, Name, Reason, Schedule, Span, Timestamp};
 
 use crate::deployment::DeploymentPlanner;
 use crate::status::{DerivedStatus, Finding};
@@ -29,6 +29,21 @@ pub(super) fn plan(planner: &mut DeploymentPlanner<'_, '_>, schedule: &Schedule,
     let is_valid = status == DeploymentStatus::Pending;
     let finding = if is_valid { Finding::new(Phase::Done, Cause::Scheduled) } else { Finding::failed(Cause::InvalidSchedule) };
     planner.record_status(DerivedStatus::with_reason(status, reason, message).with_finding(finding));
+}
+
+/// A step has no instances either. Its status only says whether the runs contain it.
+pub(super) fn plan_step(planner: &mut DeploymentPlanner<'_, '_>, chain: &Name) {
+    let (state, step) = (planner.state, planner.deployment);
+    let scheduled = state.deployment_named(&step.spec.namespace, chain).filter(|job| job.schedule.is_some());
+    let derived = if scheduled.is_some_and(|job| state.steps_of(job).iter().any(|one| one.id == step.id)) {
+        DerivedStatus::with_reason(DeploymentStatus::Pending, Reason::Scheduled, format!("is a step of each run of '{chain}'"))
+            .with_finding(Finding::new(Phase::Done, Cause::Scheduled))
+    } else {
+        let message = format!("never runs, because the schedule of '{chain}' or an earlier step is gone: apply the whole chain");
+        DerivedStatus::with_reason(DeploymentStatus::ConfigError, Reason::Schedule, message)
+            .with_finding(Finding::failed(Cause::InvalidSchedule))
+    };
+    planner.record_status(derived);
 }
 
 /// Handles the next scheduled time. After an outage, it handles all missed times together.
@@ -61,13 +76,14 @@ fn skipped(first: Timestamp, last: Timestamp, reason: &str) -> String {
 /// Deletes the runs that finished first. The order of their starts would delete a long run directly after its end.
 fn expire_runs(planner: &mut DeploymentPlanner<'_, '_>, keep: u32) {
     let spec = &planner.deployment.spec;
-    let mut finished: Vec<_> = planner.state.runs_of(&spec.namespace, &spec.name).filter(|run| run.is_finished_job()).collect();
-    finished.sort_by_key(|run| run.updated_at);
+    let mut finished = planner.state.whole_runs(&spec.namespace, &spec.name);
+    finished.retain(|run| run.finished_at().is_some());
+    finished.sort_by_cached_key(WholeRun::finished_at);
     if finished.len() <= keep as usize {
         return;
     }
     let needed = planner.state.needed_hook_runs();
-    for run in finished.iter().rev().skip(keep as usize).filter(|run| !needed.contains(&run.id)) {
+    for run in finished.iter().rev().skip(keep as usize).map(WholeRun::first).filter(|run| !needed.contains(&run.id)) {
         planner.out.push(Action::ExpireRun { deployment: run.id });
     }
 }

@@ -10,7 +10,7 @@ const LONG_RUN: Span = Span::seconds(3600);
 const MISSED_TIMES: usize = 2;
 
 pub(super) fn symptom(state: &State, job: &Deployment, now: Timestamp) -> Option<Symptom> {
-    if job.schedule.is_some() {
+    if job.spec.is_template() {
         return of_schedule(state, job).or_else(|| endless_run(state, job, now));
     }
     // The user of a console has seen its result.
@@ -26,10 +26,13 @@ fn of_schedule(state: &State, schedule: &Deployment) -> Option<Symptom> {
     if schedule.verdict().cause == Some(Cause::InvalidSchedule) {
         return Some(describe(ProblemKind::RunFailed, schedule, ""));
     }
-    let runs = state.runs_of(&schedule.spec.namespace, &schedule.spec.name).rev();
-    let mut telling = runs.filter(|run| !run.stopped && !run.deleting && !run.is_replaced_run());
-    let last = telling.find(|run| run.is_finished_job() || is_faulty(run)).filter(|run| is_faulty(run))?;
-    Some(describe(ProblemKind::RunFailed, last, "has a run that "))
+    let runs = state.whole_runs(&schedule.spec.namespace, &schedule.spec.name);
+    let mut telling = runs.iter().rev().filter(|run| !run.is_cancelled());
+    let last = telling.find(|run| run.finished_at().is_some() || run.jobs().iter().any(|job| is_faulty(job)))?;
+    let job = last.jobs().iter().find(|job| is_faulty(job))?;
+    let prefix =
+        if last.is_chain() { format!("has a run whose step '{}' ", job.manifest_name()) } else { "has a run that ".to_owned() };
+    Some(Symptom { subject: Subject::of(schedule), ..describe(ProblemKind::RunFailed, job, &prefix) })
 }
 
 /// A run that hangs holds back all later ones, so no run ever fails.
@@ -42,8 +45,9 @@ fn endless_run(state: &State, schedule: &Deployment, now: Timestamp) -> Option<S
     let calendar = times.calendar().ok()?;
     let missed = (0..MISSED_TIMES).try_fold(run.created_at, |time, _| calendar.next_after(time)).filter(|time| *time <= now)?;
     let cause = format!("it has started at {}; set `timeout` to end such a run", run.created_at.whole_seconds());
-    let next = format!("ring schedule runs {}", Subject::of(run));
-    let found = Symptom::new(ProblemKind::RunFailed, Subject::of(run), "has a run that holds back the later ones", cause, next);
+    let next = format!("ring schedule runs {}", Subject::of(schedule));
+    let found =
+        Symptom::new(ProblemKind::RunFailed, Subject::of(schedule), "has a run that holds back the later ones", cause, next);
     Some(Symptom { since: Some(missed.max(run.created_at + LONG_RUN)), ..found })
 }
 

@@ -89,7 +89,7 @@ fn progress(state: &State, release: &Release, member: &ReleaseMember, id: Deploy
         // A completed job may be deleted, and a finished worker may be replaced.
         return if member.finished { Progress::Finished(id) } else { withdrawn(state, release, member) };
     };
-    if deployment.status == DeploymentStatus::Completed || deployment.schedule.is_some() {
+    if deployment.status == DeploymentStatus::Completed || deployment.spec.is_template() {
         return if deployment.is_rolling_out() { Progress::Waiting } else { Progress::Finished(id) };
     }
     if deployment.stopped {

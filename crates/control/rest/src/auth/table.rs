@@ -140,6 +140,8 @@ pub(crate) const ROUTES: &[(Method, &str, AccessRule)] = &[
     (Method::GET, "/deployments/{id}/instances", Permission(Read, Deployments)),
     (Method::POST, "/deployments/{id}/restart", Permission(Write, Deployments)),
     (Method::POST, "/deployments/{id}/rollback", Permission(Write, Deployments)),
+    (Method::GET, "/deployments/{id}/artifacts", Permission(Read, Deployments)),
+    (Method::GET, "/deployments/{id}/artifacts/archive", Permission(Read, Deployments)),
     (Method::GET, "/deployments/{id}/indexes", Permission(Read, Deployments)),
     (Method::POST, "/deployments/{id}/rerun-failed", Permission(Write, Deployments)),
     (Method::POST, "/deployments/{id}/scale", Permission(Write, Deployments)),

@@ -86,14 +86,14 @@ fn write_usage(table: &mut Table, labels: &[&str], measured: &[&InstanceReading]
 }
 
 fn write_schedule(table: &mut Table, labels: &[&str], state: &State, job: &Deployment, now: Timestamp) {
-    let runs = || state.runs_of(&job.spec.namespace, &job.spec.name);
+    let runs = state.whole_runs(&job.spec.namespace, &job.spec.name);
     let has_started = |run: &Deployment| state.instances_of(run.id).any(|i| i.running_since.or(i.started_at).is_some());
-    let waiting = runs().filter(|run| !run.deleting && !run.is_finished_job() && !has_started(run));
+    let waiting = runs.iter().map(ring_state::WholeRun::first).filter(|run| !run.is_finished_job() && !has_started(run));
     let times = waiting.filter_map(|job| job.run.as_ref()).filter(|run| !run.manual).map(|run| run.scheduled_at);
     let lateness = times.chain(next_time(job)).min().map_or(0, |due| now.since(due).0);
     table.thousandths(Metric::ScheduleLateness, labels, lateness);
-    let last = runs().rfind(|run| run.is_finished_job() && !run.is_replaced_run());
-    table.integer(Metric::ScheduleLastRunFailed, labels, last.is_some_and(|run| run.status != DeploymentStatus::Completed));
+    let last = runs.iter().rfind(|run| run.finished_at().is_some() && !run.jobs().iter().any(|job| job.is_replaced_run()));
+    table.integer(Metric::ScheduleLastRunFailed, labels, last.is_some_and(|run| run.status() != DeploymentStatus::Completed));
 }
 
 /// The first scheduled time that the leader has not handled.

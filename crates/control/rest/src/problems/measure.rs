@@ -69,7 +69,7 @@ pub(super) async fn survey(app: &App, state: &State) -> Option<Vec<Symptom>> {
     found.extend(
         state.deployments().filter(|one| state.lacks_image_copy(one)).filter(is_overdue).filter_map(|one| no_copy(state, one)),
     );
-    let images: Vec<_> = state.images().collect();
+    let images: Vec<_> = state.images().filter(|image| !image.is_artifacts()).collect();
     if !images.is_empty() {
         let copies = app.blobs.copies(&images).await;
         found.extend(images.iter().filter(|image| copies.count(image).is_none()).map(|image| {

@@ -178,7 +178,7 @@ fn has_anonymous_volumes(state: &State, spec: &Specification) -> bool {
 }
 
 fn parse_manifest(body: &[u8], caller: &Caller, state: &State) -> Result<Manifest> {
-    let (manifest, mut violations) = Manifest::check_json(body).map_err(|error| match error {
+    let (mut manifest, mut violations) = Manifest::check_json(body).map_err(|error| match error {
         ManifestError::Syntax { message } | ManifestError::Foreign { message } => {
             ApiError::new(ErrorCode::ManifestSyntax, message)
         }
@@ -189,6 +189,7 @@ fn parse_manifest(body: &[u8], caller: &Caller, state: &State) -> Result<Manifes
         violations.extend(feasibility::infeasible_ports(&manifest, state));
         violations.extend(feasibility::unseparated_networks(&manifest, state));
         violations.extend(dependencies::violations(&manifest, state));
+        violations.extend(super::chains::mark(&mut manifest, state));
         violations.extend(missing_references::driver_mismatches(&manifest, state));
         violations.extend(runtime_changes::violations(&manifest, state));
     }

@@ -7,7 +7,6 @@ use ring_types::{DependencySpec, Kind, Name, Prerequisite, RestartOn, Rule, Spec
 /// Cycles that include existing deployments, and dependencies that can never be fulfilled.
 pub(super) fn violations(manifest: &Manifest, state: &State) -> Vec<Violation> {
     let mut found: Vec<_> = manifest.deployments.iter().flat_map(|entry| never_completed(manifest, entry, state)).collect();
-    found.extend(manifest.deployments.iter().flat_map(|entry| on_schedules(manifest, entry, state)));
     let cycle = dependency_cycle(state, manifest.deployments.iter().map(|entry| &entry.spec));
     let in_cycle = |entry: &&DeploymentEntry| cycle.iter().any(|name| *name == entry.spec.name.as_str());
     if let Some(entry) = manifest.deployments.iter().filter(|e| !e.spec.depends_on.is_empty()).find(in_cycle) {
@@ -34,19 +33,8 @@ fn never_completed(manifest: &Manifest, entry: &DeploymentEntry, state: &State) 
     warnings.collect()
 }
 
-/// Dependencies on a scheduled job. Only its runs start and complete.
-fn on_schedules(manifest: &Manifest, entry: &DeploymentEntry, state: &State) -> Vec<Violation> {
-    let violation = |(i, dependency): (usize, &DependencySpec)| {
-        let name = &spec_of(manifest, entry, dependency, state).filter(|spec| spec.schedule.is_some())?.name;
-        let message = format!("'{name}' has a schedule and never completes: remove it from depends_on");
-        let path = format!("deployments.{}.depends_on[{i}]", entry.label);
-        Some(Violation::new(path, "deployment.depends_on", Rule::Invalid, message))
-    };
-    entry.spec.depends_on.iter().enumerate().filter_map(violation).collect()
-}
-
 /// The specification of a dependency after the manifest is applied, or `None` if it does not exist.
-fn spec_of<'a>(
+pub(super) fn spec_of<'a>(
     manifest: &'a Manifest,
     entry: &DeploymentEntry,
     dependency: &DependencySpec,

@@ -39,7 +39,8 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
     responses((status = 200, body = Vec<Image>)))]
 async fn list_images(Shared(app): Shared<App>, caller: Caller, view: StateView, Query(query): Query) -> Json<Vec<Image>> {
     let is_wanted = namespace_filter(caller, &query);
-    let mut images: Vec<_> = view.state.images().filter(|image| is_wanted(&image.namespace) && !image.is_copy()).collect();
+    let mut images: Vec<_> =
+        view.state.images().filter(|image| is_wanted(&image.namespace) && !image.is_copy() && !image.is_artifacts()).collect();
     images.sort_by_key(|&image| (&image.namespace, &image.name, Reverse(image.pushed)));
     let (copies, mut listed) = (app.blobs.copies(&images).await, Vec::new());
     for of_namespace in images.chunk_by(|a, b| a.namespace == b.namespace) {

@@ -27,7 +27,7 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 pub(super) fn find_progress<'s>(state: &'s State, job: &Deployment) -> Result<&'s IndexProgress> {
     state.index_progress(job.id).ok_or_else(|| {
         let name = format!("{}/{}", job.spec.namespace, job.spec.name);
-        let next = if job.schedule.is_some() { "select one of its runs" } else { "select a job with the field completions" };
+        let next = if job.spec.is_template() { "select one of its runs" } else { "select a job with the field completions" };
         ApiError::new(ErrorCode::ObjectState, format!("deployment '{name}' has no indexes: {next}"))
     })
 }

@@ -1,10 +1,12 @@
 //! Request handlers, one file for each kind of object. Each file declares its routes.
 
 mod apply;
+mod artifacts;
 mod audit;
 mod authority;
 mod canaries;
 mod certificates;
+mod chains;
 mod cluster;
 mod configs;
 mod crowding;
@@ -94,6 +96,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         history::routes(),
         images::routes(),
         indexes::routes(),
+        artifacts::routes(),
         ingress::routes(),
         join_tokens::routes(),
         keys::routes(),

@@ -97,7 +97,7 @@ async fn roll_back_deployment(
 /// Warns that a rollback runs a tag, which may have moved since the previous version ran.
 pub(super) fn unknown_digest(state: &State, id: DeploymentId) -> Option<String> {
     let spec = &state.deployment(id).filter(|target| target.image_digest.is_none())?.spec;
-    let has_tag = spec.runtime != RuntimeKind::Process && spec.schedule.is_none() && !spec.image.contains('@');
+    let has_tag = spec.runtime != RuntimeKind::Process && !spec.is_template() && !spec.image.contains('@');
     has_tag
         .then(|| format!("ring knows no registry digest of the previous version, so it runs the present image of {}", spec.image))
 }

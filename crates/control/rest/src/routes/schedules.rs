@@ -58,7 +58,7 @@ async fn get_schedule(caller: Caller, view: StateView, Id(id): Id<DeploymentId>)
     find_schedule(&view.state, &caller, id).map(Json)
 }
 
-/// Starts a manual run, even if the schedule is suspended. `overlap` applies to it.
+/// Starts a manual run, even if the schedule is suspended. `overlap` applies to it. The reply has one job for each step.
 #[utoipa::path(post, path = "/schedules/{id}/run", tag = "schedules", request_body = model::StartRun,
     params(("id" = String, Path), ("idempotency-key" = Option<String>, Header)),
     responses((status = 200, body = model::ApplyReply)))]
@@ -72,6 +72,7 @@ async fn run_schedule(
 ) -> Result<Json<model::ApplyReply>> {
     let job = find(&view.state, &caller, id)?;
     check_run(&job, &body)?;
+    view.state.steps_of(&job).into_iter().try_for_each(|step| check_run(step, &body))?;
     let run = RunSchedule { id, run: DeploymentId(request.derive_id("run").0), environment: body.environment };
     commit_deployments(&app, &caller, &request, Command::RunSchedule(run)).await
 }

@@ -88,6 +88,7 @@ fn with_specification(state: &State, deployment: &Deployment, spec: Specificatio
         stop_on_disconnect: spec.stop_on_disconnect,
         options,
         run: deployment.run.as_ref().map(jobs::origin),
+        chain: deployment.spec.chain.as_ref().map(ToString::to_string),
         indexes: state.index_progress(deployment.id).map(jobs::counts),
         parent_id: deployment.parent,
         exit_status: deployment.exit.as_ref().map(|e| exit(state, e)),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ring_api::model;
-use ring_state::{Deployment, IndexProgress, Instance, Run, State};
+use ring_state::{Deployment, IndexProgress, Instance, Run, State, WholeRun};
 use ring_types::{DeploymentStatus, IndexStatus, Kind, Reason};
 
 use super::deployment::{exit, node_name};
@@ -25,13 +25,15 @@ pub(super) fn reason(deployment: &Deployment) -> Option<Reason> {
     match deployment.schedule.filter(|_| deployment.status == DeploymentStatus::Pending) {
         Some(progress) if progress.suspended => Some(Reason::Suspended),
         Some(_) => Some(Reason::Scheduled),
+        None if deployment.spec.chain.is_some() && deployment.status == DeploymentStatus::Pending => Some(Reason::Scheduled),
         None if deployment.stopped && deployment.spec.kind == Kind::Worker && !deployment.deleting => Some(Reason::Stopped),
         None => deployment.reason,
     }
 }
 
 pub(super) fn origin(run: &Run) -> model::RunOrigin {
-    model::RunOrigin { schedule: run.schedule.to_string(), scheduled_at: run.scheduled_at, manual: run.manual }
+    let step = run.step.as_ref().map(ToString::to_string);
+    model::RunOrigin { schedule: run.schedule.to_string(), step, scheduled_at: run.scheduled_at, manual: run.manual }
 }
 
 pub(super) fn counts(progress: &IndexProgress) -> model::IndexCounts {
@@ -68,19 +70,36 @@ pub(crate) fn schedule(state: &State, job: &Deployment) -> Option<model::Schedul
         overlap: schedule.overlap,
         suspended: progress.suspended,
         next_run_at: calendar.and_then(|calendar| calendar.next_after(progress.handled_until)),
-        runs: state.runs_of(&job.spec.namespace, &job.spec.name).rev().filter_map(|job| run(state, job)).collect(),
+        runs: state.whole_runs(&job.spec.namespace, &job.spec.name).iter().rev().filter_map(|one| run(state, one)).collect(),
     })
 }
 
-fn run(state: &State, job: &Deployment) -> Option<model::ScheduleRun> {
-    let run = job.run.as_ref().filter(|_| !job.deleting)?;
+fn run(state: &State, whole: &WholeRun<'_>) -> Option<model::ScheduleRun> {
+    let (first, deciding) = (whole.first(), whole.deciding_job());
+    let run = first.run.as_ref()?;
+    let has_result = !whole.is_chain() || whole.finished_at().is_some();
     Some(model::ScheduleRun {
-        id: job.id,
-        name: job.spec.name.to_string(),
+        id: first.id,
+        name: first.spec.name.to_string(),
         scheduled_at: run.scheduled_at,
         manual: run.manual,
+        status: whole.status(),
+        reason: deciding.reason,
+        exit_status: deciding.exit.as_ref().filter(|_| has_result).map(|e| exit(state, e)),
+        steps: whole.jobs().iter().filter(|_| whole.is_chain()).map(|job| step(state, job)).collect(),
+    })
+}
+
+fn step(state: &State, job: &Deployment) -> model::RunStep {
+    let instances = || state.instances_of(job.id);
+    model::RunStep {
+        id: job.id,
+        name: job.spec.name.to_string(),
+        step: job.manifest_name().to_string(),
         status: job.status,
         reason: job.reason,
         exit_status: job.exit.as_ref().map(|e| exit(state, e)),
-    })
+        started_at: instances().filter_map(|one| one.started_at.or_else(|| one.exit.as_ref()?.started_at)).min(),
+        finished_at: instances().filter_map(|one| Some(one.exit.as_ref()?.finished_at)).max().filter(|_| job.is_finished_job()),
+    }
 }

@@ -114,6 +114,7 @@ fn row(state: &State, deployment: &Deployment) -> OverviewRow {
         parent_id: deployment.parent,
         schedule_id: deployment.run.as_ref().and_then(|run| schedule_id(state, &spec.namespace, &run.schedule)),
         is_schedule: deployment.schedule.is_some(),
+        chain: spec.chain.as_ref().map(ToString::to_string),
         unhealthy,
         nodes: nodes.into_iter().filter_map(|(id, count)| Some((node_name(state, id)?, count))).collect(),
         created_at: deployment.created_at,

@@ -47,8 +47,8 @@ async fn a_suspended_schedule_starts_a_valid_manual_run_once() {
     assert_eq!((&run["run"]["schedule"], &run["environment"]["A"]), (&json!("backup"), &json!("1")));
 
     let dependency = json!({ "depends_on": [{ "deployment": "backup", "condition": "completed" }] });
-    let rejected = admin.post("/deployments", &job_with("ns", "after", dependency)).await.expect(422);
-    assert!(rejected.to_string().contains("has a schedule"), "{rejected}");
+    let step = apply(&admin, "ns", "after", dependency).await;
+    assert_eq!(admin.get(&format!("/deployments/{step}")).await.expect(200)["chain"], "backup");
 
     let idle = apply(&admin, "ns", "idle", scheduled()).await;
     admin.set_level("ns", Some("restricted")).await.expect(200);

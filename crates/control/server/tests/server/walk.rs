@@ -37,6 +37,7 @@ fn usual(who: &Caller, route: &Route) -> u16 {
         "/deployments/{id}/exec" | "/deployments/{id}/forward" => 409, // It has no running instance.
         "/deployments/{id}/attach" => 409,                             // It waits for no client.
         "/deployments/{id}/indexes" => 409,                            // It is not a parallel job.
+        "/deployments/{id}/artifacts" | "/deployments/{id}/artifacts/archive" => 409, // It has none.
         "/anonymous-volumes/{namespace}/{name}" => 409,                // The worker still exists.
         "/node/get" => 404,                                            // This control node is not a node.
         "/tokens/{id}" if who.role != Role::Admin => 404,              // The token belongs to an administrator.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use reqwest::Response;
+use ring_types::DeploymentId;
 
 use super::Client;
 use super::error::ClientError;
@@ -37,7 +38,19 @@ impl Client {
     /// # Errors
     /// [`ClientError`].
     pub async fn snapshot(&self) -> Result<Download, ClientError> {
-        let response = self.open("/cluster/snapshot", None).await?;
+        self.download("/cluster/snapshot").await
+    }
+
+    /// Downloads the artifacts of one index of a job as a tar archive.
+    ///
+    /// # Errors
+    /// [`ClientError`].
+    pub async fn download_artifacts(&self, id: DeploymentId, index: u32) -> Result<Download, ClientError> {
+        self.download(&format!("/deployments/{id}/artifacts/archive?index={index}")).await
+    }
+
+    async fn download(&self, path: &str) -> Result<Download, ClientError> {
+        let response = self.open(path, None).await?;
         let host = response.url().host_str().unwrap_or_default().to_owned();
         Ok(Download { response, host, idle: self.timeouts.idle })
     }

@@ -40,6 +40,11 @@ impl Client {
         self.call(Request::new(Method::GET, &format!("/deployments/{id}/indexes{query}"))).await
     }
 
+    /// Lists the artifacts of an ended job.
+    pub async fn artifacts(&self, id: DeploymentId) -> Result<Vec<crate::model::JobArtifacts>, ClientError> {
+        self.call(Request::new(Method::GET, &format!("/deployments/{id}/artifacts"))).await
+    }
+
     /// Replaces a failed parallel job by one that omits the completed indexes.
     pub async fn rerun_failed(&self, id: DeploymentId) -> Result<ApplyReply, ClientError> {
         self.call(Request::new(Method::POST, &format!("/deployments/{id}/rerun-failed"))).await

@@ -188,6 +188,9 @@ pub struct Deployment {
     /// The schedule that has created this job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<RunOrigin>,
+    /// The scheduled job after whose runs this job runs. Such a step has no instances itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chain: Option<String>,
     /// Progress of a parallel job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub indexes: Option<IndexCounts>,
@@ -260,9 +263,14 @@ impl Deployment {
         self.status == DeploymentStatus::Running && ready >= self.desired_replicas && !rolling
     }
 
-    /// True for a job with a valid schedule, also a suspended one. Its status stays `pending`.
+    /// The name of the scheduled job whose runs copy this one: its own, or that of its chain.
+    pub fn schedule_name(&self) -> Option<&str> {
+        if self.options.schedule.is_some() { Some(&self.name) } else { self.chain.as_deref() }
+    }
+
+    /// True for a job with a valid schedule, also a suspended one, and for the steps of its chain. Its status stays `pending`.
     pub fn is_scheduled(&self) -> bool {
-        self.options.schedule.is_some() && self.status == DeploymentStatus::Pending
+        self.schedule_name().is_some() && self.status == DeploymentStatus::Pending
     }
 
     /// True for a worker that a user has stopped. Its last instances may still be ending.

@@ -3,6 +3,7 @@
 
 mod access;
 mod apply;
+mod artifacts;
 mod audit;
 mod backup;
 mod certificate;
@@ -44,6 +45,7 @@ mod webhook;
 
 pub use access::{ChangePassword, ChangeUser, CreateToken, CreateUser, DeletedUser, LoginReply, LoginRequest, Role, Token, User};
 pub use apply::{Applied, ApplyOutcome, ApplyReply, ApplyRequest, Outdated};
+pub use artifacts::JobArtifacts;
 pub use audit::{AuditEntry, AuditObject, AuditOutcome};
 pub use backup::{
     AdoptCopy, Backup, BackupKey, BackupStatus, BackupTarget, ClusterBackup, CreateBackup, CreateBackupTarget, DeleteBackups,
@@ -85,7 +87,7 @@ pub use release::{
     AbortRelease, AppliedRelease, AppliedSecret, PromoteRelease, Release, ReleaseChange, ReleaseDetails, ReleaseDiff,
     ReleaseEffect, ReleaseMember, ReleaseObject, ReleaseReply, RollbackRelease,
 };
-pub use schedule::{RunOrigin, Schedule, ScheduleRun, StartRun};
+pub use schedule::{RunOrigin, RunStep, Schedule, ScheduleRun, StartRun};
 pub use session::{CreateSession, Session, SessionPeer};
 pub use stream::{DeploymentEvent, EventLevel, LogGap, LogGaps, LogItem, LogLine, LogStream};
 pub use traffic::{Canary, CanaryPhase, CanaryVersion, RouteTraffic, Traffic};

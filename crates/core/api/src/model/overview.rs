@@ -71,6 +71,9 @@ pub struct OverviewRow {
     pub schedule_id: Option<DeploymentId>,
     /// The deployment is a job with a schedule.
     pub is_schedule: bool,
+    /// The scheduled job after whose runs this job runs. Such a step has no instances itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chain: Option<String>,
     /// Number of running instances with failing health checks.
     pub unhealthy: u32,
     /// Number of live instances by node name.

@@ -31,23 +31,47 @@ pub struct Schedule {
     pub runs: Vec<ScheduleRun>,
 }
 
-/// A run of a scheduled job. Each run is a separate deployment.
+/// A run of a scheduled job. It is a separate deployment, and in a chain one for each step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ScheduleRun {
-    /// Id of the deployment.
+    /// Id of the first deployment.
     pub id: DeploymentId,
-    /// Name of the deployment.
+    /// Name of the first deployment.
     pub name: String,
     /// The scheduled time, or the time of the request for a manual run.
     pub scheduled_at: Timestamp,
     /// A user requested the run.
     pub manual: bool,
-    /// Status.
+    /// Status of the whole run.
     pub status: DeploymentStatus,
     /// A short code for the reason of the status.
     pub reason: Option<ring_types::Reason>,
+    /// Exit status. In a chain, it is that of the first failed step, or else of the last step.
+    pub exit_status: Option<ExitStatus>,
+    /// The jobs of a chain, each after its dependencies. Absent if no job depends on the scheduled one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub steps: Vec<RunStep>,
+}
+
+/// One job in a run of a chain.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RunStep {
+    /// Id of the deployment.
+    pub id: DeploymentId,
+    /// Name of the deployment.
+    pub name: String,
+    /// Name of the job in the manifest.
+    pub step: String,
+    /// Status.
+    pub status: DeploymentStatus,
+    /// A short code for the reason of the status. A failed step with `dependency_failed` has not run.
+    pub reason: Option<ring_types::Reason>,
     /// Exit status.
     pub exit_status: Option<ExitStatus>,
+    /// Start of the first process.
+    pub started_at: Option<Timestamp>,
+    /// End of the last process, if the step has ended.
+    pub finished_at: Option<Timestamp>,
 }
 
 /// The origin of a job that a schedule has created.
@@ -55,6 +79,9 @@ pub struct ScheduleRun {
 pub struct RunOrigin {
     /// Name of the scheduled job.
     pub schedule: String,
+    /// For a later step of a chain, its name in the manifest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<String>,
     /// The scheduled time, or the time of the request for a manual run.
     pub scheduled_at: Timestamp,
     /// A user requested the run.

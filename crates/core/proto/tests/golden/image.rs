@@ -24,8 +24,9 @@ pub(crate) fn delete() -> ImageCommand {
     ImageCommand::Delete { namespace: name("shop"), image: "web:1.4".into() }
 }
 
-pub(crate) fn commands() -> [ImageCommand; 2] {
-    [ImageCommand::Push(Box::new(push())), delete()]
+pub(crate) fn commands() -> [ImageCommand; 3] {
+    let artifacts = ImageCommand::StoreArtifacts { instance: crate::INSTANCE, contents: push().contents };
+    [ImageCommand::Push(Box::new(push())), delete(), artifacts]
 }
 
 pub(crate) fn row() -> Row {

@@ -38,7 +38,7 @@ pub(crate) fn rows() -> [(&'static str, Row); 3] {
     let job = Deployment {
         spec: Arc::new(spec),
         schedule: Some(ScheduleProgress { handled_until: LATER, suspended: true }),
-        run: Some(Run { schedule: name("backup"), scheduled_at: AT, manual: true, exclusive: true, replaced: true }),
+        run: Some(Run { schedule: name("backup"), step: None, scheduled_at: AT, manual: true, exclusive: true, replaced: true }),
         order: 17,
         completed_before: vec![0b101, 1],
         ..object::deployment()

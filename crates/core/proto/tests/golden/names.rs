@@ -38,7 +38,7 @@ names! {
     transfer(TransferCommand) { Start, Advance, Report, NoteStored, Fail, NoteClean, Forget }
     work(TransferWork) { Move, Import, Backup, Restore, Adopt }
     backup(BackupCommand) { PutTarget, DeleteTarget, ResumeTarget, RequestSnapshot, StopSnapshots, RecordSnapshot, NoteLate, NoteDeleted, NoteMount }
-    image(ImageCommand) { Push, Delete }
+    image(ImageCommand) { Push, Delete, StoreArtifacts }
     trust(TrustCommand) { Put, Delete, Issue }
     plain(PlainCommand) { Put, Delete }
     action(Action) {

@@ -329,6 +329,7 @@ pub(crate) fn instance() -> Instance {
         local_image: false,
         listener: None,
         lost_output: false,
+        lost_artifacts: None,
         primary_since: None,
         host_suffix: None,
     }

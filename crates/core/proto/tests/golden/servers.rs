@@ -54,7 +54,7 @@ pub(crate) fn commands() -> [(&'static str, Command); 7] {
     ]
 }
 
-pub(crate) fn rows() -> [(&'static str, Row); 7] {
+pub(crate) fn rows() -> [(&'static str, Row); 9] {
     let drain = Some(Drain { since: AT, deadline: LATER, until_return: true, shutdown: true, keeps_cordon: true });
     let host = ring_state::NodeHost {
         replaced_at: Some(AT),
@@ -65,6 +65,11 @@ pub(crate) fn rows() -> [(&'static str, Row); 7] {
     let host_suffixes = [(1, HostSuffix(7))].into();
     let spec = Arc::new(Specification { primary: spec::full().health_checks.pop(), ..spec::plain() });
     let health = Some(Box::new(ring_types::Health { is_primary: true, ..object::health() }));
+    let name = |text: &str| text.parse().unwrap();
+    let step = Arc::new(Specification { chain: Some(name("extract")), artifacts: Some("/out".into()), ..spec::plain() });
+    let (schedule, scheduled_at) = (name("extract"), AT);
+    let run =
+        ring_state::Run { schedule, step: Some(name("merge")), scheduled_at, manual: false, exclusive: true, replaced: false };
     [
         (
             "deployment_with_primary",
@@ -75,6 +80,11 @@ pub(crate) fn rows() -> [(&'static str, Row); 7] {
         ("deployment_with_host_names", Row::Deployment(Arc::new(Deployment { host_suffixes, ..object::deployment() }))),
         ("instance_with_host_name", Row::Instance(Arc::new(Instance { host_suffix: Some(HostSuffix(7)), ..object::instance() }))),
         ("instance_with_lost_output", Row::Instance(Arc::new(Instance { lost_output: true, ..object::instance() }))),
+        ("deployment_as_step", Row::Deployment(Arc::new(Deployment { spec: step, run: Some(run), ..object::deployment() }))),
+        (
+            "instance_with_lost_artifacts",
+            Row::Instance(Arc::new(Instance { lost_artifacts: Some("full".into()), ..object::instance() })),
+        ),
         ("instance_with_local_image", Row::Instance(Arc::new(Instance { local_image: true, ..object::instance() }))),
     ]
 }

@@ -429,6 +429,10 @@ impl Tx<'_> {
         let is_one_step = deployment.is_rolling_out() && deployment.has_strategy(Strategy::AtOnce);
         let before = self.state.parent_of(&deployment).filter(|_| is_one_step).map(|parent| parent.id);
         let has_served = self.state.serving_count(&deployment) > 0;
+        // Without one of its steps, a run would have another result.
+        for step in self.jobs_of_run(&deployment).iter().filter(|step| step.id != id) {
+            self.mark_deleting(step, reason);
+        }
         self.note_last_volumes(&deployment);
         self.mark_deleting(&deployment, reason);
         if deployment.schedule.is_some() {

@@ -15,6 +15,7 @@ impl Tx<'_> {
         match command {
             ImageCommand::Push(push) => self.push_image(push),
             ImageCommand::Delete { namespace, image } => self.delete_image(namespace, image),
+            ImageCommand::StoreArtifacts { instance, contents } => self.store_artifacts(*instance, contents),
         }
     }
 
@@ -29,7 +30,7 @@ impl Tx<'_> {
         let image = StoredImage { namespace, name, tags, platform, contents, pushed_at: self.at, pushed: self.revision };
         self.put(Row::Image(Arc::new(image)));
         self.trim_images(&push.namespace);
-        if self.state.images_in(&push.namespace).count() > limits::IMAGES_PER_NAMESPACE {
+        if self.state.images_in(&push.namespace).filter(|image| !image.is_artifacts()).count() > limits::IMAGES_PER_NAMESPACE {
             return Err(reason!(TooManyImages, namespace = push.namespace, limit = limits::IMAGES_PER_NAMESPACE));
         }
         Ok(Reply::Done)
@@ -46,7 +47,7 @@ impl Tx<'_> {
     /// Deletes the images and tags that are neither used nor among the newest.
     fn trim_images(&mut self, namespace: &Name) {
         let used = self.state.used_images(namespace);
-        let mut images: Vec<_> = self.state.images_in(namespace).cloned().collect();
+        let mut images: Vec<_> = self.state.images_in(namespace).filter(|image| !image.is_artifacts()).cloned().collect();
         for versions in images.chunk_by_mut(|a, b| a.name == b.name) {
             versions.sort_by_key(|image| Reverse(image.pushed));
             for (newer, image) in versions.iter().enumerate() {
@@ -103,7 +104,7 @@ impl Tx<'_> {
     pub(super) fn pin_stored_images(&mut self) {
         let deployment = |key: &RowKey| if let RowKey::Deployment(id) = key { self.state.deployment(*id) } else { None };
         // Each run of a schedule resolves the tag itself.
-        let open = self.changed.iter().filter_map(deployment).filter(|d| d.image_digest.is_none() && d.schedule.is_none());
+        let open = self.changed.iter().filter_map(deployment).filter(|d| d.image_digest.is_none() && !d.spec.is_template());
         // These get the digest of their job with their first instance.
         let open = open.filter(|d| self.state.job_to_follow(d).is_none());
         let resolved: Vec<_> = open.filter_map(|d| Some((d.id, self.state.image_of(d)?.clone()))).collect();

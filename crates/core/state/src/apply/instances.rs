@@ -86,6 +86,7 @@ impl Tx<'_> {
             let outcome = self.credible_outcome(before, &exit.outcome);
             after.exit = Some(Box::new(ExitStatus { node: before.node, outcome, ..exit.clone() }));
             (after.obstacle, after.interruption) = (report.obstacle, report.interruption);
+            after.lost_artifacts = self.lost_artifacts(&after, report);
             if report.cut_off {
                 after.stop_cause = after.stop_cause.or(Some(StopCause::Disconnected));
                 // The agent reports this only for a process that it has stopped.

@@ -126,6 +126,7 @@ impl Tx<'_> {
             memory_kills: 0,
             local_image: false,
             lost_output: false,
+            lost_artifacts: None,
             primary_since: None,
             listener: self.state.expected_listener(deployment),
             host_suffix: self.state.select_host_suffix(deployment, planned.slot, planned.hold),
@@ -451,6 +452,7 @@ impl Tx<'_> {
             self.delete(RowKey::Event(id, event));
         }
         self.delete(RowKey::Deployment(id));
+        self.forget_artifacts(&deployment);
         self.forget_homes(&deployment);
         self.forget_membership(&deployment);
         true

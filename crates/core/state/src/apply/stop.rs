@@ -13,19 +13,21 @@ impl Tx<'_> {
     pub(super) fn stop_deployment(&mut self, id: DeploymentId) -> CommandResult {
         let current = self.current_version(id)?;
         let deployment = name_of(&current.spec);
-        if current.schedule.is_some() {
-            return Err(reason!(StopSchedule, deployment));
+        if let Some(schedule) = current.spec.schedule_name() {
+            return Err(reason!(StopSchedule, deployment = format!("{}/{schedule}", current.spec.namespace)));
         }
         if current.is_rolling_out() {
             return Err(reason!(StopDuringUpdate, deployment));
         }
-        if current.stopped || current.is_finished_work() {
-            return Ok(outcome(id, DeploymentChange::Unchanged));
+        // The name of each step stands for its whole run.
+        let mut stopped = if current.run.is_some() { self.jobs_of_run(&current) } else { vec![current] };
+        stopped.retain(|one| !one.stopped && !one.is_finished_work());
+        for one in &stopped {
+            self.edit_deployment(one, |d| d.stopped = true);
+            self.interrupt_jobs(&one.spec.namespace, &one.spec.name);
+            self.event(one.id, EventLevel::Info, EventKind::Scaled, EventSubject::NONE, "stop requested".to_owned());
         }
-        self.edit_deployment(&current, |d| d.stopped = true);
-        self.interrupt_jobs(&current.spec.namespace, &current.spec.name);
-        self.event(id, EventLevel::Info, EventKind::Scaled, EventSubject::NONE, "stop requested".to_owned());
-        Ok(outcome(id, DeploymentChange::Scaled))
+        Ok(outcome(id, if stopped.is_empty() { DeploymentChange::Unchanged } else { DeploymentChange::Scaled }))
     }
 
     pub(super) fn start(

@@ -28,7 +28,7 @@ impl Tx<'_> {
 fn actions(state: &State, command: &Command, reply: &Reply) -> Vec<(Subject, String)> {
     // Pipelines create and delete jobs all day.
     let of = |id: DeploymentId, action: &str| {
-        let lasting = state.deployment(id).filter(|one| one.spec.kind == Kind::Worker || one.schedule.is_some());
+        let lasting = state.deployment(id).filter(|one| one.spec.kind == Kind::Worker || one.spec.is_template());
         lasting.map(|one| (Subject::of(one), action.to_owned()))
     };
     let single = match (command, reply) {
@@ -73,7 +73,7 @@ fn applied(deployment: &Deployment, change: &DeploymentChange) -> Option<String>
     Some(match change {
         DeploymentChange::Unchanged => return None,
         DeploymentChange::Created => "created".to_owned(),
-        DeploymentChange::Scaled if deployment.schedule.is_some() => "changed in place".to_owned(),
+        DeploymentChange::Scaled if deployment.spec.is_template() => "changed in place".to_owned(),
         DeploymentChange::Scaled => format!("changed in place ({})", counted(deployment.desired_replicas(), "replica")),
         DeploymentChange::Replaced(_) | DeploymentChange::Updated(_) | DeploymentChange::Restored(_) => "updated".to_owned(),
     })

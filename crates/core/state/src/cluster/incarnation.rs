@@ -68,7 +68,11 @@ impl Halt {
 impl Deployment {
     /// The runs of a schedule follow it.
     pub(crate) fn name_in_drill(&self) -> String {
-        format!("{}/{}", self.spec.namespace, self.run.as_ref().map_or(&self.spec.name, |run| &run.schedule))
+        format!(
+            "{}/{}",
+            self.spec.namespace,
+            self.run.as_ref().map(|run| &run.schedule).or(self.spec.chain.as_ref()).unwrap_or(&self.spec.name)
+        )
     }
 }
 

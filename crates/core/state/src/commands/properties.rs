@@ -230,6 +230,7 @@ impl ImageCommand {
         let objects = match self {
             Self::Push(new) => Objects::Image(&new.namespace, &new.name, new.tag.as_deref(), &new.contents.digest),
             Self::Delete { namespace, image } => Objects::Image(namespace, image, None, ""),
+            Self::StoreArtifacts { .. } => Objects::None,
         };
         Properties { access: Unchanged, rejection: Anytime, objects }
     }

@@ -46,6 +46,8 @@ pub struct InstanceReport {
     pub listener: Option<ring_types::Listener>,
     /// The disk was full while this attempt of a job ran, so its log can lack output.
     pub lost_output: bool,
+    /// Why the agent could not store the artifacts of a job.
+    pub lost_artifacts: Option<String>,
 }
 
 impl InstanceReport {
@@ -73,6 +75,7 @@ impl InstanceReport {
             lost_files: None,
             listener: None,
             lost_output: false,
+            lost_artifacts: None,
         }
     }
 

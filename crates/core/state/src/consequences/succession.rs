@@ -57,7 +57,7 @@ pub(super) fn successions<'a>(before: &'a State, after: &'a State, versions: &[&
     let pair = |new: &&'a Deployment| {
         let same_name = before.deployment_named(&new.spec.namespace, &new.spec.name).map(AsRef::as_ref);
         let old = same_name.or_else(|| former_name(before, after, new))?;
-        (old.spec.kind == Kind::Worker || old.schedule.is_some()).then_some(Succession { before, after, old, new })
+        (old.spec.kind == Kind::Worker || old.spec.is_template()).then_some(Succession { before, after, old, new })
     };
     versions.iter().filter_map(pair).collect()
 }

@@ -79,7 +79,7 @@ impl Deployment {
 
     /// The name under which the homes of the slots are stored.
     pub(crate) fn home_name(&self) -> &Name {
-        self.run.as_ref().map_or(&self.spec.name, |run| &run.schedule)
+        self.manifest_name()
     }
 
     /// The key of the home of a slot. See [`SlotHome::owner`].

@@ -12,7 +12,7 @@ pub(crate) type QueueKey = (Name, Name, bool, u64, DeploymentId);
 
 impl Deployment {
     pub(crate) fn queue_key(&self) -> Option<QueueKey> {
-        let concurrency = self.spec.concurrency.as_ref().filter(|_| self.schedule.is_none() && !self.is_finished_job())?;
+        let concurrency = self.spec.concurrency.as_ref().filter(|_| !self.spec.is_template() && !self.is_finished_job())?;
         Some((self.spec.namespace.clone(), concurrency.group.clone(), !self.released, self.order, self.id))
     }
 }

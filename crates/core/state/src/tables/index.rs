@@ -90,7 +90,7 @@ impl State {
         self.queues.extend(new.queue_key());
         // `completed_before` is set in the log entry that creates the job, so no instance exists yet.
         let is_new = old.is_none_or(|old| old.completed_before != new.completed_before);
-        if let Some(options) = new.spec.parallel.filter(|_| is_new && new.schedule.is_none()) {
+        if let Some(options) = new.spec.parallel.filter(|_| is_new && !new.spec.is_template()) {
             self.index_progress.insert(new.id, Arc::new(IndexProgress::new(options, &new.completed_before)));
         } else if let Some(options) = new.spec.parallel
             && let Some(progress) = self.index_progress.get_mut(&new.id)

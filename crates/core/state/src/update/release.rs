@@ -120,7 +120,7 @@ pub struct ReleaseMember {
 impl ReleaseMember {
     /// The member is a job without a schedule, or a completed worker. A rollback does not apply it.
     pub fn runs_once(&self) -> bool {
-        self.completed || (self.spec.kind == Kind::Job && self.spec.schedule.is_none())
+        self.completed || (self.spec.kind == Kind::Job && !self.spec.is_template())
     }
 }
 

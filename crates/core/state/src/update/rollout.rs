@@ -74,7 +74,7 @@ pub struct PreviousVersion {
 impl PreviousVersion {
     /// A return to it would run finished work again.
     pub fn runs_once(&self) -> bool {
-        self.completed || (self.spec.kind == Kind::Job && self.spec.schedule.is_none())
+        self.completed || (self.spec.kind == Kind::Job && !self.spec.is_template())
     }
 }
 

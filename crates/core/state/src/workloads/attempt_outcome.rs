@@ -49,7 +49,7 @@ impl Instance {
             ExitOutcome::NotStarted { .. } => None,
             ExitOutcome::Unknown(_) => Some(AttemptOutcome::Unknown),
             _ if self.has_timed_out(exit, spec.timeout) => Some(AttemptOutcome::TimedOut),
-            ExitOutcome::Code(0) if !self.was_interrupted() => Some(AttemptOutcome::Completed),
+            ExitOutcome::Code(0) if !self.was_interrupted() && self.lost_artifacts.is_none() => Some(AttemptOutcome::Completed),
             ExitOutcome::Code(_) | ExitOutcome::Signal { .. } | ExitOutcome::CommandError { .. } => Some(AttemptOutcome::Failed),
         }
     }
@@ -141,6 +141,7 @@ mod tests {
             local_image: false,
             listener: None,
             lost_output: false,
+            lost_artifacts: None,
             primary_since: None,
             host_suffix: None,
         }

@@ -45,7 +45,8 @@ impl State {
     /// scale it again. Finished work stays while an apply or a dependent needs its result.
     fn is_prunable(&self, deployment: &Deployment) -> bool {
         let stopped_by_check = deployment.status == DeploymentStatus::Error && deployment.reason == Some(Reason::StoppedByCheck);
-        let ended = self.is_final(deployment) || stopped_by_check;
+        let ended = (self.is_final(deployment) || stopped_by_check)
+            && self.whole_run_of(deployment).is_none_or(|run| run.finished_at().is_some());
         let is_needed =
             || deployment.is_finished_work() && matches!(self.kept_for(deployment), Some(KeptFor::Release | KeptFor::Dependent));
         ended && !is_needed() && !self.instances_of(deployment.id).any(|instance| instance.state.is_live())

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ring_types::image::{Blob, ImageContents, StoredRef, oci_platform};
-use ring_types::{Name, NodeId, Revision, Specification, Timestamp};
+use ring_types::{InstanceId, Name, NodeId, Revision, Specification, Timestamp};
 
 use crate::{Deployment, State};
 
@@ -50,6 +50,8 @@ pub enum ImageCommand {
     Push(Box<PushImage>),
     /// `image` is `NAME:TAG`, `NAME@DIGEST`, or `NAME` for all its images. The name of an unused copy deletes it.
     Delete { namespace: Name, image: String },
+    /// Adds the artifacts of an attempt, whose blobs are on a quorum.
+    StoreArtifacts { instance: InstanceId, contents: ImageContents },
 }
 
 /// An image whose blobs are on a quorum.
@@ -86,7 +88,7 @@ impl State {
         self.images_from(namespace.clone(), &name).take_while(move |image| image.name == name)
     }
 
-    fn images_from<'a>(&'a self, namespace: Name, name: &str) -> impl Iterator<Item = &'a Arc<StoredImage>> + use<'a> {
+    pub(crate) fn images_from<'a>(&'a self, namespace: Name, name: &str) -> impl Iterator<Item = &'a Arc<StoredImage>> + use<'a> {
         let first = ImageKey { namespace: namespace.clone(), name: name.to_owned(), digest: String::new() };
         self.images.range(first..).map(|(_, image)| image).take_while(move |image| image.namespace == namespace)
     }
@@ -126,7 +128,7 @@ impl State {
 
     /// Whether a deployment is going to get instances, after its dependencies or during its update.
     pub fn expects_instances(&self, deployment: &Deployment) -> bool {
-        let waits = !deployment.released && !deployment.spec.depends_on.is_empty() && deployment.schedule.is_none();
+        let waits = !deployment.released && !deployment.spec.depends_on.is_empty() && !deployment.spec.is_template();
         let has_ended = deployment.deleting || deployment.stopped || deployment.has_failed_rollout() || self.is_final(deployment);
         (waits || deployment.is_rolling_out()) && !has_ended
     }
@@ -141,8 +143,10 @@ impl State {
         let suits =
             |one: &&Arc<Deployment>| self.expects_instances(one) && self.node(node).is_some_and(|node| node.matches(&one.spec));
         let deployments = deployments.chain(self.deployments_in(namespace).filter(suits));
-        let mut images =
-            deployments.flat_map(|one| self.needed_images(one).filter_map(|(_, image)| image).chain(self.image_copy(one)));
+        let mut images = deployments.flat_map(|one| {
+            let artifacts = self.artifact_sources(one).flat_map(|source| self.all_artifacts_of(source));
+            self.needed_images(one).filter_map(|(_, image)| image).chain(self.image_copy(one)).chain(artifacts)
+        });
         images.any(|image| image.blobs().any(|blob| blob.digest == digest))
     }
 
@@ -159,7 +163,7 @@ impl State {
             }
         };
         for deployment in self.deployments_in(namespace) {
-            let name = deployment.run.as_ref().map_or(&deployment.spec.name, |run| &run.schedule);
+            let name = deployment.manifest_name();
             add("deployment", name, &deployment.spec, deployment.image_digest.as_ref());
             if let Some(previous) = &deployment.previous {
                 add("previous version of", name, &previous.spec, previous.image_digest.as_ref());

@@ -2,6 +2,7 @@
 //! have different time zone data.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use ring_types::{DeploymentId, Name, Timestamp};
@@ -23,6 +24,8 @@ pub struct ScheduleProgress {
 pub struct Run {
     /// Name of the scheduled job. The runs of all its versions form one history.
     pub schedule: Name,
+    /// The name of a later step of the chain in the manifest.
+    pub step: Option<Name>,
     /// The scheduled time, or the time of the request for a manual run.
     pub scheduled_at: Timestamp,
     /// A user requested the run.
@@ -44,9 +47,9 @@ pub struct RunSchedule {
 }
 
 impl Deployment {
-    /// The name in the manifest. For a run, this is the name of its scheduled job.
+    /// The name in the manifest. For a job of a run, this is the name of its template.
     pub fn manifest_name(&self) -> &Name {
-        self.run.as_ref().map_or(&self.spec.name, |run| &run.schedule)
+        self.run.as_ref().map_or(&self.spec.name, |run| run.step.as_ref().unwrap_or(&run.schedule))
     }
 
     /// The job is a run that has to stop for a later one.
@@ -60,14 +63,23 @@ impl Deployment {
 }
 
 impl State {
-    /// The runs of a scheduled job, oldest first, including those that are being deleted.
+    /// The jobs of all runs of a scheduled job, oldest first, including those that are being deleted.
     pub fn runs_of<'s>(
         &'s self,
         namespace: &Name,
         name: &Name,
     ) -> impl DoubleEndedIterator<Item = &'s Arc<Deployment>> + use<'s> {
+        self.runs_in(namespace, name, 0..=u64::MAX)
+    }
+
+    pub(crate) fn runs_in<'s>(
+        &'s self,
+        namespace: &Name,
+        name: &Name,
+        orders: RangeInclusive<u64>,
+    ) -> impl DoubleEndedIterator<Item = &'s Arc<Deployment>> + use<'s> {
         let key = |order, id| (namespace.clone(), name.clone(), order, DeploymentId(uuid_from(id)));
-        self.runs.range(key(0, 0)..=key(u64::MAX, u128::MAX)).filter_map(|(.., id)| self.deployments.get(id))
+        self.runs.range(key(*orders.start(), 0)..=key(*orders.end(), u128::MAX)).filter_map(|(.., id)| self.deployments.get(id))
     }
 
     /// The earlier run that has to end before this job starts.

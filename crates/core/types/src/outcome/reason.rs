@@ -31,6 +31,8 @@ reasons! {
     OomKilled = "oom_killed";
     /// The job has exceeded its timeout.
     Timeout = "timeout";
+    /// The cluster could not store the artifacts of the job.
+    ArtifactsLost = "artifacts_lost";
     /// Too many indexes of a parallel job have failed.
     MaxFailed = "max_failed";
     /// A user has stopped the job, or the instance was stopped before its start.

@@ -115,6 +115,26 @@ pub(crate) mod on_change {
 }
 
 impl MountSpec {
+    /// A folder of the host, without further options.
+    pub fn bind(source: &str, destination: &str, permission: Permission) -> Self {
+        Self {
+            kind: VolumeKind::Bind,
+            source: source.to_owned(),
+            destination: destination.to_owned(),
+            key: None,
+            driver: VolumeDriver::Local,
+            permission,
+            rollout_on_change: false,
+            shared: false,
+            per_replica: false,
+            backup: None,
+            mode: None,
+            upload: None,
+            create: false,
+            no_backup: false,
+        }
+    }
+
     /// The NFS export `server:/path` if the mount names one directly.
     pub fn export(&self) -> Option<&str> {
         let direct = self.kind == VolumeKind::Volume && self.driver == VolumeDriver::Nfs && is_export(&self.source);

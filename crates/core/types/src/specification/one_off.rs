@@ -126,6 +126,8 @@ impl Specification {
             reschedule_with_data: _,
             stop_on_disconnect: _,
             schedule: _,
+            chain: _,
+            artifacts: _,
             parallel: _,
             concurrency: _,
             allow_from: _,

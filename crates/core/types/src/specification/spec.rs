@@ -132,6 +132,12 @@ pub struct Specification {
     /// The job creates a run at each of these times, and has no instances itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<Schedule>,
+    /// The scheduled job after whose runs this one runs. It has no instances itself. The server derives it from `depends_on`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chain: Option<Name>,
+    /// The folder whose files the cluster stores at the end of each attempt of a job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub artifacts: Option<String>,
     /// The job has several indexes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parallel: Option<Parallel>,
@@ -221,6 +227,8 @@ impl Specification {
             stop_grace: Span::seconds(10),
             stop_on_disconnect: None,
             schedule: None,
+            chain: None,
+            artifacts: None,
             parallel: None,
             concurrency: None,
             container: None,
@@ -242,12 +250,22 @@ impl Specification {
         }
     }
 
+    /// A scheduled job, or a step of its chain. Each run copies it, and it has no instances itself.
+    pub const fn is_template(&self) -> bool {
+        self.schedule.is_some() || self.chain.is_some()
+    }
+
+    /// The scheduled job whose runs copy this template.
+    pub fn schedule_name(&self) -> Option<&Name> {
+        if self.schedule.is_some() { Some(&self.name) } else { self.chain.as_ref() }
+    }
+
     /// The initial number of instances that run together. With autoscaling, the number is within the bounds.
     pub fn wanted(&self) -> u32 {
         match (self.kind, &self.autoscale) {
             (Kind::Worker, None) => self.replicas,
             (Kind::Worker, Some(bounds)) => bounds.within(self.replicas),
-            (Kind::Job, _) if self.schedule.is_some() => 0,
+            (Kind::Job, _) if self.is_template() => 0,
             (Kind::Job, _) => self.parallel.map_or(1, |parallel| parallel.parallelism.min(parallel.completions)),
         }
     }
@@ -334,7 +352,7 @@ impl Specification {
     pub fn rolls_for(&self, config: &str) -> bool {
         let rolls = |mount: &MountSpec| mount.kind == VolumeKind::Config && mount.rollout_on_change && mount.source == config;
         // Each run of a schedule reads the current contents.
-        self.schedule.is_none() && self.volumes.iter().any(rolls)
+        !self.is_template() && self.volumes.iter().any(rolls)
     }
 
     /// Whether an instance or a route reads this secret.

@@ -6,7 +6,7 @@
 //! | a folder in a named volume | the volume |
 //! | a file in a named volume | a hard link beside the volume, as a bind mount |
 
-mod cache;
+pub(crate) mod cache;
 pub(crate) mod cleaner;
 mod nested;
 pub(crate) mod provide;
@@ -25,7 +25,7 @@ pub(crate) struct Uploads {
     /// Has a symbolic link to each hard link beside a volume, so that the cleaner finds them.
     links: PathBuf,
     /// By the folder of an upload or a volume.
-    locks: RwLocks<PathBuf>,
+    pub(super) locks: RwLocks<PathBuf>,
 }
 
 impl Uploads {

@@ -132,12 +132,14 @@ fn merge_earlier(report: &mut InstanceReport, earlier: InstanceReport) {
         lost_files,
         listener,
         lost_output,
+        lost_artifacts,
     } = earlier;
     report.state = report.state.max(state);
     report.address = report.address.take().or(address);
     report.image_digest = report.image_digest.take().or(image_digest);
     report.local_image |= local_image;
     report.lost_output |= lost_output;
+    report.lost_artifacts = report.lost_artifacts.take().or(lost_artifacts);
     report.lost_files = report.lost_files.take().or(lost_files);
     report.listener = report.listener.or(listener);
     report.started_at = report.started_at.or(started_at);

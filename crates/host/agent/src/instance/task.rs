@@ -1,5 +1,6 @@
 //! The task of one instance. It executes the steps that [`next_step`] returns, and waits independently of other instances.
 
+mod artifacts;
 mod clearing;
 mod client;
 mod data;
@@ -70,6 +71,8 @@ pub(crate) struct InstanceTask {
     /// The slot for which this run has remembered the data folders. A running instance can move to a lower slot.
     folders_slot: Option<u32>,
     clearing: Clearing,
+    /// See [`InstanceReport::lost_artifacts`].
+    lost_artifacts: Option<String>,
     desired: Desired,
     record: Option<Record>,
     observed: Option<Observed>,
@@ -114,6 +117,7 @@ impl InstanceTask {
             volumes_updated: false,
             folders_slot: None,
             clearing: Clearing::Unplanned,
+            lost_artifacts: None,
             desired: Desired::Unknown,
             record,
             observed: None,
@@ -313,6 +317,7 @@ impl InstanceTask {
                 self.remove().await?;
                 self.run_state.recreated |= self.run_state.prepared.take().is_some();
             }
+            Step::Report(report) if report.exit.is_some() && self.is_job() => self.report_exit_of_job(*report).await?,
             Step::Report(report) => self.report(*report),
             Step::Wait | Step::WaitFor(_) | Step::Forget => {}
         }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
 use ring_proto::agent::v1::blob_service_server::{BlobService, BlobServiceServer};
-use ring_proto::agent::v1::{BlobPart, ReadBlobRequest};
+use ring_proto::agent::v1::{ArtifactPart, ArtifactsStored, BlobPart, ReadBlobRequest};
 use ring_types::image::{Blob, ImageContents};
 use sha2::{Digest as _, Sha256};
 use tokio_stream::wrappers::TcpListenerStream;
@@ -66,5 +66,9 @@ impl BlobService for BlobStore {
         let chunks = bytes.ok_or_else(|| Status::not_found("no copy"))?[request.offset as usize..].chunks(PART).take(count);
         let parts = chunks.map(|chunk| Ok(BlobPart { frame: zstd::bulk::compress(chunk, 1).unwrap(), size: chunk.len() as u32 }));
         Ok(Response::new(stream::iter(parts.collect::<Vec<_>>()).boxed()))
+    }
+
+    async fn store_artifacts(&self, _: Request<tonic::Streaming<ArtifactPart>>) -> Result<Response<ArtifactsStored>, Status> {
+        Err(Status::permission_denied("this store takes no artifacts"))
     }
 }

@@ -1,5 +1,6 @@
 //! `ring deployment`: deployments and their instances.
 
+mod artifacts;
 pub(crate) mod delete;
 mod events;
 pub(crate) mod exec;
@@ -54,6 +55,8 @@ pub(crate) enum DeploymentCommand {
     HealthChecks(health_checks::HealthChecks),
     /// List the indexes of a parallel job with their results
     Indexes(indexes::Indexes),
+    /// Download the artifacts of an ended job
+    Artifacts(artifacts::Artifacts),
     /// Stop workers or cancel jobs, and keep their data and output
     Stop(stop::Stop),
     /// Start stopped workers, or slots that wait for their data
@@ -96,6 +99,7 @@ pub(crate) async fn run(context: &Context, command: DeploymentCommand) -> Result
         DeploymentCommand::Events(args) => events::run(&client, args).await,
         DeploymentCommand::Metrics(args) => metrics::run(&client, args).await,
         DeploymentCommand::HealthChecks(args) => health_checks::run(&client, args).await,
+        DeploymentCommand::Artifacts(args) => artifacts::run(&client, args).await,
         DeploymentCommand::Indexes(args) => indexes::run(&client, args).await,
         DeploymentCommand::Stop(args) => stop::run(&client, args).await,
         DeploymentCommand::Start(args) => start::run(&client, args).await,

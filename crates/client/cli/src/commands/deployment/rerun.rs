@@ -7,7 +7,7 @@ use ring_types::{DeploymentStatus, Kind, Span};
 
 use super::indexes::check_parallel;
 use super::lookup::DeploymentArg;
-use crate::commands::scheduled::start_hint;
+use crate::commands::scheduled::{schedule_of, start_hint};
 use crate::commands::wait::{WaitTarget, wait_for_jobs};
 use crate::error::CliError;
 use crate::output::{Reply, print_data};
@@ -18,7 +18,7 @@ use crate::time::parse_duration;
 pub(crate) struct Rerun {
     #[command(flatten)]
     deployment: DeploymentArg,
-    /// Repeat only the indexes of a parallel job that did not complete; the earlier output of all indexes is archived
+    /// Repeat only the indexes of a parallel job, or the steps of a run, that did not complete; the earlier output of all indexes is archived
     #[arg(long)]
     failed: bool,
     /// Wait until the job has completed; fail if it fails
@@ -34,13 +34,15 @@ pub(crate) struct Rerun {
 
 pub(crate) async fn run(client: &Client, args: Rerun) -> Result<Reply, CliError> {
     let job = args.deployment.find(client).await?;
-    if job.options.schedule.is_some() {
+    if let Some(schedule) = schedule_of(&job) {
         let message = format!("job '{}' has a schedule: only its runs can run again", job.full_name());
-        let hint = format!("list them with: ring schedule runs {}; or {}", job.full_name(), start_hint(&job));
+        let hint = format!("list them with: ring schedule runs {schedule}; or {}", start_hint(&schedule));
         return Err(CliError::Failed { message, details: Vec::new(), hint: Some(hint) });
     }
     let reply = if args.failed {
-        check_parallel(&job, "omit --failed")?;
+        if job.run.is_none() {
+            check_parallel(&job, "omit --failed")?;
+        }
         client.rerun_failed(job.id).await?
     } else {
         rerun_job(client, &job).await?

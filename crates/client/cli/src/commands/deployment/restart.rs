@@ -5,7 +5,7 @@ use ring_api::client::Client;
 use ring_types::Kind;
 
 use super::replacement::{ReplacementArgs, report_replacement, wait_on_request};
-use crate::commands::scheduled::start_hint;
+use crate::commands::scheduled::{schedule_of, start_hint};
 use crate::error::CliError;
 use crate::output::{Reply, print_data};
 use crate::resolve::Named;
@@ -24,9 +24,9 @@ pub(crate) struct Restart {
 
 pub(crate) async fn run(client: &Client, Restart { replacement: args, rerun, slot }: Restart) -> Result<Reply, CliError> {
     let deployment = args.deployment.find(client).await?;
-    if deployment.options.schedule.is_some() {
+    if let Some(schedule) = schedule_of(&deployment) {
         let message = format!("deployment '{}' is a scheduled job, which has no instances", deployment.full_name());
-        return Err(CliError::Failed { message, details: Vec::new(), hint: Some(start_hint(&deployment)) });
+        return Err(CliError::Failed { message, details: Vec::new(), hint: Some(start_hint(&schedule)) });
     }
     if deployment.kind == Kind::Job {
         let name = deployment.full_name();

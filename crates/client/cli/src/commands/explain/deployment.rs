@@ -8,7 +8,7 @@ use ring_api::query::{HealthCheckQuery, LogQuery};
 use ring_types::{DeploymentStatus, InstanceId, Kind, Reason, StopCause};
 
 use super::indexes;
-use crate::commands::scheduled::start_hint;
+use crate::commands::scheduled::{schedule_of, start_hint};
 use crate::commands::wait::goal::{has_start_problem, is_successful, last_crash};
 use crate::error::CliError;
 use crate::resolve::Named;
@@ -215,7 +215,10 @@ fn hint(deployment: &Deployment) -> String {
     // The name selects the current version, so a failed or replaced version needs its id.
     let version = if deployment.stands() { name.clone() } else { deployment.id.to_string() };
     match deployment.status {
-        _ if deployment.is_scheduled() => start_hint(deployment),
+        _ if let Some(schedule) = schedule_of(deployment).filter(|_| deployment.is_scheduled()) => start_hint(&schedule),
+        DeploymentStatus::Failed if deployment.reason == Some(Reason::DependencyFailed) => {
+            format!("continue the run from its failed steps with: ring deployment rerun {name} --failed")
+        }
         _ if deployment.is_stopped() => format!("start it with: ring start {name}"),
         _ if deployment.reason == Some(Reason::NoMatchingNode) => {
             "compare its placement and runtime with: ring node list -o wide".to_owned()

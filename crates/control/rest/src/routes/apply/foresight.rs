@@ -24,7 +24,7 @@ pub(super) fn is_needed(manifest: &Manifest, state: &State) -> bool {
         let current = state.deployment_named(&spec.namespace, &spec.name);
         !spec.volumes.is_empty()
             || current
-                .is_some_and(|old| old.spec.kind == Kind::Worker || old.schedule.is_some() || !old.membership.data.is_empty())
+                .is_some_and(|old| old.spec.kind == Kind::Worker || old.spec.is_template() || !old.membership.data.is_empty())
     };
     manifest.release.is_some() || manifest.deployments.iter().any(can_lose)
 }

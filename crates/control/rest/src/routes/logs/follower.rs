@@ -154,7 +154,8 @@ impl LogFollower {
     fn is_finished(&self) -> bool {
         let state = self.app.store.local_state();
         let quiet = |id: DeploymentId| !state.instances_of(id).any(|i| i.state.is_live());
-        let has_ended = |id: DeploymentId| state.deployment(id).is_none_or(|d| d.deleting || d.status.is_final());
+        let has_ended =
+            |id: DeploymentId| state.deployment(id).is_none_or(|d| d.deleting || d.status.is_final() || d.spec.chain.is_some());
         self.records(&state).into_iter().all(|id| has_ended(id) && quiet(id))
     }
 }

@@ -166,6 +166,6 @@ fn started_instances<'a>(state: &'a State, namespace: &'a Name, query: &LogSearc
 
 fn is_named(deployment: &Deployment, text: &str) -> bool {
     deployment.spec.name.as_str() == text
-        || deployment.run.as_ref().is_some_and(|run| run.schedule.as_str() == text)
+        || deployment.manifest_name().as_str() == text
         || text.parse::<DeploymentId>().is_ok_and(|id| id == deployment.id)
 }

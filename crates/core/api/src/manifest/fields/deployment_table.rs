@@ -56,7 +56,7 @@ table! {
         },
         spec: Specification {
             image, runtime, kind, command, environment, ports, routes, volumes, labels, resources, health_checks, primary,
-            autoscale, timeout, retries, depends_on, stop_grace, stop_on_disconnect, schedule, concurrency,
+            autoscale, timeout, retries, depends_on, stop_grace, stop_on_disconnect, schedule, artifacts, concurrency,
             update, logs, private, keep_anonymous: _,
             process: ProcessOptions {
                 entrypoint, working_dir, stop_signal, init, hostname, user, group_add, tty, stdin_open, host_pid, pids_limit,
@@ -66,8 +66,8 @@ table! {
             name: _, namespace: _, config: _, network: _, allow_from: _, on_node_loss: _, reschedule_with_data: _,
             parallel: _, container: _, replicas: _, every_node: _, placement: _, node_group: _, restart: _, restart_on: _,
             aliases: _, stable_name: _, round_robin: _, networks: _,
-            // Only the server sets it.
-            one_off: _,
+            // Only the server sets these.
+            one_off: _, chain: _,
         },
     },
     "Deployment",
@@ -131,6 +131,8 @@ table! {
     "logs": LOGS.shape(), "archive and export", "", logs, write unless_default;
     "timeout": DURATION, "none", "Only for jobs. ring stops a job after this time, and the job has failed.", timeout;
     "retries": integer(0, MAX_RETRIES), "0", "Only for jobs. Number of further attempts after a failure.", retries;
+    "artifacts": ABSOLUTE_PATH, "none",
+        "Only for jobs. The cluster keeps the files of this folder as [artifacts](jobs.md#artifacts).", artifacts;
     "depends_on": list(&[DEPENDENCY.shape()]).at_most(MAX_DEPENDENCIES), "none",
         "Deployments that have to complete or run first. They must not form a cycle.", depends_on;
     "on_node_loss": Words(OnNodeLoss::WORDS), "workers `reschedule`, jobs `fail`",

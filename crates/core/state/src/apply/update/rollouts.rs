@@ -368,10 +368,8 @@ impl Tx<'_> {
 }
 
 pub(in crate::apply) fn check_not_scheduled(job: &Deployment) -> Result<(), RefusalReason> {
-    if job.schedule.is_none() {
-        return Ok(());
-    }
-    Err(reason!(RerunSchedule, deployment = name_of(&job.spec)))
+    let Some(schedule) = job.spec.schedule_name() else { return Ok(()) };
+    Err(reason!(RerunSchedule, deployment = format!("{}/{schedule}", job.spec.namespace)))
 }
 
 /// The specification with this number of replicas, if that is valid.

@@ -433,6 +433,9 @@ reasons! {
     1803 NoOtherMember { deployment, slot } Conflict
         "no other slot of '{deployment}' is ready, so slot {slot} could copy its data from none; start the others first";
 
+    1900 NoFailedStep { deployment } Invalid
+        "the run of '{deployment}' has no failed step: omit --failed to repeat this step and those after it";
+
     // No rule gives these reasons. Migrated replies and audit lines can have them.
     537 CanaryIngressTooOld { deployment, node } Conflict
         "deployment '{deployment}': update.canary: the agent of ingress node '{node}' is too old to divide requests; start it \

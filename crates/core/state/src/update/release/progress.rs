@@ -39,7 +39,7 @@ impl State {
             return true;
         }
         if version.spec.kind == Kind::Job {
-            return version.schedule.is_some() || version.status == DeploymentStatus::Completed;
+            return version.spec.is_template() || version.status == DeploymentStatus::Completed;
         }
         if self.has_completed(version) && !version.is_rolling_out() {
             return true;

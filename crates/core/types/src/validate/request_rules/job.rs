@@ -1,13 +1,15 @@
-//! Rules for schedules, parallel jobs and concurrency groups.
+//! Rules for schedules, artifacts, parallel jobs and concurrency groups.
 
 use std::ops::RangeInclusive;
+use std::path::{Component, Path};
 
 use crate::specification::spec_limits::MAX_GROUP_LIMIT;
-use crate::{CalendarError, Kind, Parallel, Rule, Schedule, Specification, Violation};
+use crate::{Artifacts, CalendarError, Kind, Parallel, Rule, Schedule, Specification, Violation};
 
 pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     let fields = [
         ("schedule", spec.schedule.is_some()),
+        ("artifacts", spec.artifacts.is_some()),
         ("completions", spec.parallel.is_some()),
         ("concurrency", spec.concurrency.is_some()),
     ];
@@ -20,6 +22,8 @@ pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
             CalendarError::Timezone(message) => violation("schedule.timezone", Rule::Unknown, message),
         }));
         found.extend(range("schedule.keep", schedule.keep, 1..=Schedule::MAX_KEEP));
+    }
+    if spec.is_template() {
         found.extend(reserved(spec, Schedule::TIME_VARIABLE, "run"));
         let limit = Schedule::MAX_NAME_LENGTH;
         if spec.name.as_str().len() > limit {
@@ -27,6 +31,7 @@ pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
             found.push(violation("name", Rule::Length, message));
         }
     }
+    found.extend(spec.artifacts.as_deref().and_then(|folder| artifacts(spec, folder)));
     if let Some(parallel) = spec.parallel {
         found.extend(range("completions", parallel.completions, 1..=Parallel::MAX_COMPLETIONS));
         found.extend(range("parallelism", parallel.parallelism, 1..=Parallel::MAX_COMPLETIONS));
@@ -37,6 +42,29 @@ pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     if let Some(concurrency) = &spec.concurrency {
         found.extend(range("concurrency.limit", concurrency.limit, 1..=MAX_GROUP_LIMIT));
     }
+}
+
+fn artifacts(spec: &Specification, folder: &str) -> Option<Violation> {
+    let path = Path::new(folder);
+    let is_plain = path.is_absolute() && path.parent().is_some() && !path.components().any(|part| part == Component::ParentDir);
+    let (rule, message) = if !is_plain || folder.contains('\0') {
+        (Rule::Absolute, "artifacts must be the absolute path of a folder, such as /out".to_owned())
+    } else if path.starts_with(Artifacts::INPUT) && !spec.depends_on.is_empty() {
+        (
+            Rule::Ambiguous,
+            format!("{} has the artifacts of the dependencies: write another folder, such as /out", Artifacts::INPUT),
+        )
+    } else if let Some(mount) = spec.volumes.iter().find(|mount| Path::new(&mount.destination).starts_with(path)) {
+        (
+            Rule::Ambiguous,
+            format!("the files of the mount at {} would be missing: write a folder without mounts", mount.destination),
+        )
+    } else if spec.parallel.is_some_and(|parallel| parallel.completions > Artifacts::MAX_COMPLETIONS) {
+        (Rule::Range, format!("a job with artifacts has at most {} indexes: lower completions", Artifacts::MAX_COMPLETIONS))
+    } else {
+        return None;
+    };
+    Some(violation("artifacts", rule, message))
 }
 
 fn violation(field: &str, rule: Rule, message: String) -> Violation {

@@ -7,6 +7,8 @@ use std::sync::{Arc, Mutex};
 use ring_types::image::ImageContents;
 use ring_types::{Name, PullProgress};
 use tokio::sync::{Semaphore, watch};
+use tokio::time::timeout;
+use tonic::Status;
 use tonic::transport::Channel;
 
 use crate::config::{AgentConfig, AgentTiming, ControlConnector};
@@ -48,6 +50,18 @@ impl Blobs {
             timing: config.timing,
             downloads: Arc::new(Semaphore::new(MAX_DOWNLOADS)),
         })
+    }
+
+    /// Opens a further connection to a control node.
+    pub(super) async fn connect(&self, address: &str) -> Result<Channel, Status> {
+        let connected = timeout(self.timing.connect_timeout, self.connector.connect(address)).await;
+        let connected = connected.map_err(|_| Status::unavailable(format!("{address}: the connection timed out")))?;
+        connected.map_err(|error| Status::unavailable(format!("{address}: {error}")))
+    }
+
+    pub(crate) async fn connect_beside_session(&self) -> Result<Channel, Status> {
+        let address = self.session.borrow().control_node.clone();
+        self.connect(&address.ok_or_else(|| Status::unavailable("the node has no session"))?).await
     }
 
     /// The control node of the session is last, and gets the first request. It is reachable, and knows the assignments.

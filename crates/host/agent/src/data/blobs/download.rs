@@ -113,11 +113,8 @@ impl Download {
         if let Some((_, channel)) = &self.connection {
             return Ok(channel.clone());
         }
-        let (blobs, address) =
-            (&self.source.blobs, self.untried.pop().ok_or_else(|| Status::unavailable("no address is known"))?);
-        let connected = timeout(blobs.timing.connect_timeout, blobs.connector.connect(&address)).await;
-        let connected = connected.map_err(|_| Status::unavailable(format!("{address}: the connection timed out")))?;
-        let channel = connected.map_err(|error| Status::unavailable(format!("{address}: {error}")))?;
+        let address = self.untried.pop().ok_or_else(|| Status::unavailable("no address is known"))?;
+        let channel = self.source.blobs.connect(&address).await?;
         self.connection = Some((address, channel.clone()));
         Ok(channel)
     }

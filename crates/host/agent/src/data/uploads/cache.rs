@@ -46,25 +46,22 @@ impl Uploads {
         // The files keep their owners, so only this folder protects them from the users of the host.
         let created = tokio::fs::DirBuilder::new().mode(0o700).recursive(true).create(&self.unpacked).await;
         created.map_err(|error| failed(mount, format_args!("cannot create {}: {error}", self.unpacked.display())))?;
-        let transfer = Transfer { image, tokio: Handle::current(), cancelled: CancellationToken::new(), error: Cell::new(None) };
-        let (_cancel, unpacked, mount) = (transfer.cancelled.clone().drop_guard(), unpacked.clone(), mount.clone());
-        // The download needs the pool for each part, so this work must not wait in it.
-        let filling = threads::start("upload", move || {
+        let (unpacked, mount) = (unpacked.clone(), mount.clone());
+        Transfer::run(image, move |transfer| {
             // The thread keeps the lock, because it outlives a cancelled preparation.
             let _lock = lock;
             transfer.fill(&unpacked).map_err(|cause| {
                 // The cleaner repeats a failed deletion.
                 let _ = unpacked.delete();
-                transfer.error.take().unwrap_or_else(|| failed(&mount, cause))
+                failed(&mount, cause)
             })
-        });
-        let filling = filling.map_err(|error| RuntimeError::other(format!("cannot start a thread: {}", error.kind())))?;
-        filling.await.map_err(|_| RuntimeError::other("internal error of the agent: see its log"))?
+        })
+        .await
     }
 }
 
 /// Carries the blobs of an image to a thread.
-struct Transfer {
+pub(crate) struct Transfer {
     image: ImageSource,
     tokio: Handle,
     cancelled: CancellationToken,
@@ -73,6 +70,22 @@ struct Transfer {
 }
 
 impl Transfer {
+    /// The download needs the pool for each part, so `work` gets a thread of its own.
+    pub(crate) async fn run(
+        image: ImageSource,
+        work: impl FnOnce(&Self) -> Result<(), RuntimeError> + Send + 'static,
+    ) -> Result<(), RuntimeError> {
+        let transfer = Self { image, tokio: Handle::current(), cancelled: CancellationToken::new(), error: Cell::new(None) };
+        let _cancel = transfer.cancelled.clone().drop_guard();
+        let thread = threads::start("upload", move || work(&transfer).map_err(|error| transfer.error.take().unwrap_or(error)));
+        let thread = thread.map_err(|error| RuntimeError::other(format!("cannot start a thread: {}", error.kind())))?;
+        thread.await.map_err(|_| RuntimeError::other("internal error of the agent: see its log"))?
+    }
+
+    pub(crate) fn layers(&self) -> &[Blob] {
+        &self.image.contents.layers
+    }
+
     fn fill(&self, unpacked: &Unpacked) -> Result<(), String> {
         let contents = &self.image.contents;
         let config = serde_json::from_reader(self.open(&contents.config).take(MAX_CONFIG));
@@ -81,7 +94,7 @@ impl Transfer {
         unpacked.fill(layers, &config.exclude).map_err(|error| error.to_string())
     }
 
-    fn open(&self, blob: &Blob) -> Reader<'_> {
+    pub(crate) fn open(&self, blob: &Blob) -> impl Read + use<'_> {
         let (blobs, blob) = (self.image.blobs.clone(), blob.clone());
         let parts = stream::once(async move { blobs.open(&blob).await }).try_flatten().fuse().boxed();
         Reader { transfer: self, parts, unread: Bytes::new() }

@@ -1,4 +1,4 @@
-//! Deletes the unpacked uploads and the links of single files that no instance needs.
+//! Deletes the unpacked uploads, the links of single files and the artifacts that no instance needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -27,6 +27,7 @@ pub(crate) async fn run(context: Arc<Context>, instances: Arc<Instances>) -> Str
         let (context, instances) = (Arc::clone(&context), Arc::clone(&instances));
         let sweep = move || {
             context.uploads.delete_links(&instances);
+            context.artifacts.delete_unused(|instance| instances.is_removed(instance));
             context.uploads.delete_unused(&instances, &unused, context.disks.keep_unused().min(KEEP_UNUSED))
         };
         unused = blocking(sweep).await.unwrap_or_default();

@@ -1,0 +1,76 @@
+//! The files that attempts of jobs leave. Each set is a stored image with one layer, so it needs no store of its own.
+
+use std::sync::Arc;
+
+use ring_types::{Artifacts, DeploymentId, DeploymentStatus, InstanceId, Kind, Name, Prerequisite};
+
+use crate::{AttemptOutcome, Deployment, State, StoredImage};
+
+/// No user can push a name with a colon.
+const PREFIX: &str = ":artifacts/";
+
+/// The start of the names of all artifacts of a job.
+pub(crate) fn prefix_of(job: DeploymentId) -> String {
+    format!("{PREFIX}{job}/")
+}
+
+/// `attempt` is None for an index that has completed before a rerun.
+pub(crate) fn image_name(job: DeploymentId, index: u32, attempt: Option<InstanceId>) -> String {
+    format!("{}{index}/{}", prefix_of(job), attempt.map_or_default(|id| id.to_string()))
+}
+
+impl StoredImage {
+    pub fn is_artifacts(&self) -> bool {
+        self.name.starts_with(PREFIX)
+    }
+}
+
+impl Deployment {
+    pub fn index_count(&self) -> u32 {
+        self.spec.parallel.map_or(1, |parallel| parallel.completions)
+    }
+}
+
+impl State {
+    /// The artifacts of the attempt that has the result of an index.
+    pub fn artifacts_of(&self, job: &Deployment, index: u32) -> Option<&Arc<StoredImage>> {
+        let attempt = self.deciding_instance(job, index).map(|instance| instance.id);
+        self.images_named(&job.spec.namespace, &image_name(job.id, index, attempt)).next()
+    }
+
+    /// The artifacts of all attempts.
+    pub(crate) fn all_artifacts_of<'s>(&'s self, job: &Deployment) -> impl Iterator<Item = &'s Arc<StoredImage>> + use<'s> {
+        let prefix = prefix_of(job.id);
+        self.images_from(job.spec.namespace.clone(), &prefix).take_while(move |image| image.name.starts_with(&prefix))
+    }
+
+    /// The dependencies whose artifacts a job reads.
+    pub(crate) fn artifact_sources<'s>(&'s self, job: &'s Deployment) -> impl Iterator<Item = &'s Arc<Deployment>> {
+        let awaits_end = |condition| matches!(condition, Prerequisite::Completed | Prerequisite::Deployed);
+        let awaited = job.spec.depends_on.iter().filter(move |one| job.spec.kind == Kind::Job && awaits_end(one.condition));
+        let sources = awaited.filter_map(|one| self.deployment_named(&job.spec.namespace, &Name::new(&one.deployment).ok()?));
+        sources.filter(|source| source.spec.artifacts.is_some())
+    }
+
+    /// The artifacts that an instance of a job mounts, by their paths.
+    ///
+    /// # Errors
+    /// The dependency that has run again since the job was released, and has not completed.
+    pub fn artifacts_for<'s>(&'s self, job: &'s Deployment) -> Result<Vec<(String, &'s Arc<StoredImage>)>, &'s Name> {
+        let mut found = Vec::new();
+        for source in self.artifact_sources(job) {
+            let folder = format!("{}/{}", Artifacts::INPUT, source.manifest_name());
+            for index in 0..source.index_count() {
+                let image = self.artifacts_of(source, index).filter(|_| source.status == DeploymentStatus::Completed);
+                let path = if source.spec.parallel.is_some() { format!("{folder}/{index}") } else { folder.clone() };
+                found.push((path, image.ok_or(&source.spec.name)?));
+            }
+        }
+        Ok(found)
+    }
+
+    /// Whether an index needs no further attempt.
+    pub(crate) fn has_completed_index(&self, job: &Deployment, index: u32) -> bool {
+        self.deciding_instance(job, index).is_none_or(|last| last.attempt_outcome(&job.spec) == Some(AttemptOutcome::Completed))
+    }
+}
