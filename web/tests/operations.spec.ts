@@ -344,6 +344,25 @@ test("a job and its failed indexes can run again", async ({ page }) => {
   }
 });
 
+test("a chain shows the steps of its runs, and continues after a failure", async ({ page }) => {
+  const after = (deployment: string) => ({ kind: "job", depends_on: [{ deployment }] });
+  await apply(cluster, {
+    extract: { kind: "job", schedule: "17 3 29 2 *", ...script("true") },
+    load: { ...after("extract"), ...script("exit 3") },
+    report: { ...after("load"), ...script("true") },
+  });
+  await open(page, cluster, "deployments/shop/extract");
+  await confirm(page, "Run now", "shop/extract");
+  await expect(page.getByRole("row", { name: /report-.*Skipped/ })).toBeVisible();
+  await page.getByRole("link", { name: /^load-/ }).click();
+  await page.getByRole("link", { name: "Overview" }).last().click();
+  const id = page.locator(".facts dd").last();
+  const before = await id.innerText();
+  await page.getByRole("button", { name: "Continue run" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Continue run" }).click();
+  await expect(id).not.toHaveText(before);
+});
+
 test("an ingress node and a failed certificate appear", async ({ page }) => {
   // No service listens at this loopback address, so each order fails.
   await cluster.api("PUT", "/ingress", {

@@ -2,7 +2,7 @@ import { useMemo } from "preact/hooks";
 import type { Row } from "../api/types";
 import { capital, count } from "../format";
 import { type Application, needsAttention } from "../state/applications";
-import { rowHealth } from "../state/health";
+import { isTemplate, rowHealth } from "../state/health";
 import { compare, fullName, linkTo, live } from "../state/live";
 import { route } from "../state/route";
 import { can } from "../state/session";
@@ -15,7 +15,7 @@ import { LogSearch } from "./log-search";
 
 const PRIORITY = { bad: 0, warn: 1, busy: 2, good: 3, idle: 4 };
 
-export const kindOf = (row: Row) => (row.is_schedule ? "schedule" : row.schedule_id ? "run" : row.kind);
+export const kindOf = (row: Row) => (row.is_schedule ? "schedule" : row.chain ? "step" : row.schedule_id ? "run" : row.kind);
 const healthOf = (row: Row & Partial<Application>) => row.health ?? rowHealth(row);
 export const rowText = (row: Row) => `${fullName(row)} ${row.image} ${row.status} ${healthOf(row).label}`;
 export const nameCell = (row: Row) => (
@@ -42,7 +42,7 @@ export const readyCell = (row: Row) =>
 
 export function outputLink(row: Row) {
   return (
-    !row.is_schedule && (
+    !isTemplate(row) && (
       <a href={linkTo(row, "logs")} aria-label={`Logs of ${fullName(row)}`}>
         Logs
       </a>
@@ -129,7 +129,7 @@ export function LogSources({ tab }: { tab: string }) {
       ) : (
         <Card tools={<Search label="Search deployments" />}>
           <Table
-            rows={byPriority(rows.filter((row) => !row.is_schedule))}
+            rows={byPriority(rows.filter((row) => !isTemplate(row)))}
             id={(row) => row.id}
             text={rowText}
             empty={<NoDeployments />}

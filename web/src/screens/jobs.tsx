@@ -1,8 +1,7 @@
 import { request } from "../api/client";
-import { useResource } from "../api/resource";
 import type { Api, Row } from "../api/types";
 import { search } from "../format";
-import { statusHealth } from "../state/health";
+import { isTemplate, statusHealth } from "../state/health";
 import { compare, fullName, linkTo, live } from "../state/live";
 import { useParameter } from "../state/route";
 import { useStore } from "../state/store";
@@ -13,6 +12,7 @@ import { Card, Empty, Page, ReadOnly } from "../ui/layout";
 import { NoMatch, Paged, Table } from "../ui/table";
 import { Message, Status, Time } from "../ui/values";
 import { nameCell, outputLink, rowText, statusCell } from "./deployments";
+import { useSchedule } from "./run-steps";
 
 const STRIP_LENGTH = 10;
 
@@ -38,9 +38,7 @@ function Runs({ namespace, runs }: { namespace: string; runs: Api["ScheduleRun"]
 }
 
 export function Schedule({ row }: { row: Row }) {
-  const runs = useStore(live).rows.filter((run) => run.schedule_id === row.id);
-  const watch = [row, ...runs].map((item) => item.status + item.reason + item.updated_at).join();
-  const { data, error } = useResource<Api["Schedule"]>(`/schedules/${row.id}`, { watch, everyMs: 60_000 });
+  const { data, error } = useSchedule(row.id);
   const common = { subject: fullName(row), needs: "deployments:write" } as const;
   const post = (action: string, body?: object) => () => request("POST", `/schedules/${row.id}/${action}`, body);
   const suspended = row.reason === "suspended";
@@ -89,7 +87,7 @@ export function Jobs() {
   const { rows } = useStore(live);
   const schedules = rows.filter((row) => row.is_schedule && row.status !== "deleted");
   const found = search(schedules, useParameter("q"), rowText);
-  const jobs = rows.filter((row) => row.kind === "job" && !row.is_schedule).sort((a, b) => compare(b.created_at, a.created_at));
+  const jobs = rows.filter((row) => row.kind === "job" && !isTemplate(row)).sort((a, b) => compare(b.created_at, a.created_at));
   return (
     <Page title="Jobs and schedules" about="Select a run to read its output." actions={<Search label="Search jobs" />}>
       <Card title="Schedules" tools={<ReadOnly without="deployments:write" />}>

@@ -40,12 +40,14 @@ export const statusHealth = (status: string): Health => ({
 });
 export const isProblem = ({ tone }: Health) => tone === "bad" || tone === "warn";
 export const isFailedUpdate = (row: Row) => !!row.parent_id && row.kind !== "job" && row.status === "failed";
+/** A scheduled job or a step of its chain. Only their runs have instances. */
+export const isTemplate = (row: Row) => row.is_schedule || !!row.chain;
 export const isFailedJob = (row: Row) => row.kind === "job" && row.status === "failed";
 
 export function rowHealth(row: Row): Health {
   const plain = statusHealth(row.status);
   if (plain.tone === "bad" || row.status === "deleted" || row.status === "completed") return plain;
-  if (row.is_schedule) return { tone: "idle", label: row.reason === "suspended" ? "Suspended" : "Scheduled" };
+  if (isTemplate(row)) return { tone: "idle", label: row.reason === "suspended" ? "Suspended" : "Scheduled" };
   if (row.reason === "stopped") return { tone: "idle", label: "Stopped" };
   if (row.unhealthy) return { tone: "warn", label: "Unhealthy" };
   return verdictHealth(row, row.verdict, plain);

@@ -31,7 +31,9 @@ export function pageOfProblem({ kind, subject }: Problem, rows: Row[]): [link: s
   if (!["job_failed", "run_failed", "update_failed"].includes(kind)) return pageOf(subject);
   const own = rows.filter((row) => row.namespace === subject.namespace && row.name === subject.name);
   const runs = rows.filter((row) => row.schedule_id && own.some(({ id }) => id === row.schedule_id));
-  const failed = [...own, ...runs].filter((row) => isFailedJob(row) || isFailedUpdate(row));
+  const failed = [...own, ...runs].filter(
+    (row) => (isFailedJob(row) && row.reason !== "dependency_failed") || isFailedUpdate(row),
+  );
   const newest = failed.toSorted((a, b) => compare(b.created_at, a.created_at))[0];
   return newest ? [linkTo(newest, "logs"), "View output"] : pageOf(subject);
 }

@@ -9,6 +9,7 @@ import { Table } from "../../ui/table";
 import { Message, Status, Time } from "../../ui/values";
 import { Schedule } from "../jobs";
 import { ProblemNotices } from "../problems";
+import { RunSteps } from "../run-steps";
 import { Events } from "./events";
 import { History } from "./history";
 import { Specification } from "./specification";
@@ -88,6 +89,7 @@ export function Overview({ row, details, versions }: { row: Row; details: Api["D
     watch: row,
     everyMs: 30_000,
   });
+  const schedule = row.is_schedule ? row.id : row.schedule_id;
   const routes = (details.routes ?? []).map(({ host, path, listen }) => (listen ? `tcp:${listen}` : `${host}${path ?? "/"}`));
   return (
     <>
@@ -102,12 +104,15 @@ export function Overview({ row, details, versions }: { row: Row; details: Api["D
           <Schedule row={row} />
         </Card>
       ) : (
-        <>
-          <Instances row={row} instances={details.instances ?? []} />
-          <Timeline details={details} events={events.data ?? []} versions={versions} />
-        </>
+        !row.chain && (
+          <>
+            <Instances row={row} instances={details.instances ?? []} />
+            <Timeline details={details} events={events.data ?? []} versions={versions} />
+          </>
+        )
       )}
-      {(row.kind !== "job" || row.is_schedule) && <History namespace={row.namespace} name={row.name} />}
+      {schedule && <RunSteps row={row} schedule={schedule} />}
+      {(row.kind !== "job" || row.is_schedule || row.chain) && <History namespace={row.namespace} name={row.name} />}
       <div class="columns">
         <Card title="Events">
           <Loaded from={events}>{(list) => <Events events={list} details={details} />}</Loaded>

@@ -3,7 +3,7 @@ import { useResource } from "../../api/resource";
 import type { Api } from "../../api/types";
 import { capital } from "../../format";
 import type { Application } from "../../state/applications";
-import { isFailedJob, isFailedUpdate, rowHealth, statusHealth } from "../../state/health";
+import { isFailedJob, isFailedUpdate, isTemplate, rowHealth, statusHealth } from "../../state/health";
 import { fullName, linkTo, live } from "../../state/live";
 import { releaseLink } from "../../state/releases";
 import { useParameter } from "../../state/route";
@@ -26,7 +26,16 @@ function Actions({ row, details }: { row: Application; details?: Api["Deployment
     <>
       <ReadOnly without={common.needs} />
       {(details?.has_previous || row.replaces || row.failedUpdate) && <Rollback application={row} />}
-      {isFailedJob(row) && details?.indexes && (
+      {isFailedJob(row) && details?.run?.step && (
+        <Action
+          {...common}
+          label="Continue run"
+          effect="The failed and skipped steps run again. The completed ones keep their results."
+          done="Run continues"
+          run={() => post("rerun-failed")}
+        />
+      )}
+      {isFailedJob(row) && details?.indexes && !details.run?.step && (
         <Action
           {...common}
           label="Rerun failed indexes"
@@ -128,7 +137,7 @@ export function Deployment({ namespace, name, tab }: { namespace: string; name: 
       }
       actions={row.status !== "deleted" && application && <Actions row={application} details={details.data} />}
     >
-      {!row.is_schedule && (
+      {!isTemplate(row) && (
         <Tabs
           current={linkTo(row, tab)}
           links={{ Overview: linkTo(row), Logs: linkTo(row, "logs"), Shell: linkTo(row, "shell") }}
