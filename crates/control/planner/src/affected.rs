@@ -59,12 +59,7 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State) -> BTreeSet<Depl
             }
             RowKey::Transfer(id) => add_transfer_users(before, state, *id, &mut found),
             // A slot that no longer has a home can use any node.
-            RowKey::SlotHome(key) if state.slot_home(key).is_none() => {
-                found.extend(state.deployments_named(&key.namespace, &key.name).map(|d| d.id));
-                let schedule = state.deployment_named(&key.namespace, &key.name).and_then(|one| one.spec.schedule_name());
-                let runs = state.runs_of(&key.namespace, schedule.unwrap_or(&key.name));
-                found.extend(runs.filter(|run| state.is_unfinished(run)).map(|run| run.id));
-            }
+            RowKey::SlotHome(key) if state.slot_home(key).is_none() => add_named(state, &key.namespace, &key.name, &mut found),
             _ => {}
         }
     }
@@ -87,6 +82,13 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State) -> BTreeSet<Depl
         found.extend(next_migrations(state));
     }
     found
+}
+
+/// Adds the versions of a name, and the unfinished runs of its schedule.
+fn add_named(state: &State, namespace: &Name, name: &Name, found: &mut BTreeSet<DeploymentId>) {
+    found.extend(state.deployments_named(namespace, name).map(|d| d.id));
+    let schedule = state.deployment_named(namespace, name).and_then(|one| one.spec.schedule_name()).unwrap_or(name);
+    found.extend(state.runs_of(namespace, schedule).filter(|run| state.is_unfinished(run)).map(|run| run.id));
 }
 
 /// The first deployments without a node. Each namespace has the same share of the jobs, so that a long queue hides no other.

@@ -235,6 +235,7 @@ const ROWS: &[Row] = &[
     ("Restart", "max_backoff", "restart: {max_backoff: 5m}", |d| d.spec.restart.max_backoff == Span::seconds(300)),
     ("Deployment", "timeout", "kind: job, timeout: 90s", |d| d.spec.timeout == Some(Span::seconds(90))),
     ("Deployment", "retries", "kind: job, retries: 2", |d| d.spec.retries == 2),
+    ("Deployment", "artifacts", "kind: job, artifacts: /out", |d| d.spec.artifacts.as_deref() == Some("/out")),
     ("Deployment", "depends_on", "", |d| d.spec.depends_on.is_empty()),
     ("Dependency", "deployment", "depends_on: [{deployment: db}]", |d| d.spec.depends_on == [DependencySpec { deployment: "db".into(), condition: Prerequisite::Completed, restart: false }]),
     ("Dependency", "restart", "depends_on: [{deployment: db, restart: true}]", |d| d.spec.depends_on[0].restart),

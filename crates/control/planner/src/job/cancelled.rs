@@ -20,7 +20,7 @@ const REPLACED: Cancellation =
     Cancellation { cause: StopCause::Superseded, reason: Reason::Replaced, message: "a later run of its schedule replaces it" };
 const STOPPED: Cancellation =
     Cancellation { cause: StopCause::ScaledDown, reason: Reason::Cancelled, message: "a user has stopped it" };
-const SKIPPED: Cancellation = Cancellation {
+const AFTER_FAILED_STEP: Cancellation = Cancellation {
     cause: StopCause::Cleared,
     reason: Reason::DependencyFailed,
     message: "an earlier step of its run has failed",
@@ -30,7 +30,7 @@ const SKIPPED: Cancellation = Cancellation {
 pub(super) fn find(planner: &DeploymentPlanner<'_, '_>) -> Option<Cancellation> {
     let job = planner.deployment;
     let cancellation = if job.stopped { Some(STOPPED) } else { job.is_replaced_run().then_some(REPLACED) };
-    let cancellation = cancellation.or_else(|| planner.state.failed_step_before(job).map(|_| SKIPPED));
+    let cancellation = cancellation.or_else(|| planner.state.failed_step_before(job).map(|_| AFTER_FAILED_STEP));
     cancellation.filter(|_| !has_completed(planner))
 }
 

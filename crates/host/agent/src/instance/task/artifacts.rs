@@ -7,7 +7,7 @@ use ring_state::InstanceReport;
 use ring_types::{ExitOutcome, Goal};
 
 use super::InstanceTask;
-use crate::data::artifacts::{Stored, store};
+use crate::data::artifacts::upload::{Stored, store};
 use crate::instance::desired::Desired;
 
 impl InstanceTask {

@@ -153,7 +153,7 @@ pub(super) async fn prepare(
     context.folders.check(assigned, assignment.slot).await?;
     crate::data::volumes::marks::check_workload(runtime, assigned).await?;
     let mut workload = provide(context, runtime, &checked, images).await?;
-    crate::data::artifacts::provide(context, &mut workload, images).await?;
+    crate::data::artifacts::provide::provide(context, &mut workload, images).await?;
     update_volumes(context, runtime, (&checked, current_uploads), Moment::Preparation).await?;
     if let Some(address) = assignment.network_address {
         workload.network = Some(context.attach(workload.instance, address).await?);
