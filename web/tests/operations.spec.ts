@@ -349,11 +349,12 @@ test("a chain shows the steps of its runs, and continues after a failure", async
   await apply(cluster, {
     extract: { kind: "job", schedule: "17 3 29 2 *", ...script("true") },
     load: { ...after("extract"), ...script("exit 3") },
-    report: { ...after("load"), ...script("true") },
+    publish: { ...after("load"), ...script("true") },
   });
   await open(page, cluster, "deployments/shop/extract");
   await confirm(page, "Run now", "shop/extract");
-  await expect(page.getByRole("row", { name: /report-.*Skipped/ })).toBeVisible();
+  await expect(page.getByRole("row", { name: /publish-.*Skipped/ })).toBeVisible();
+  await review(page, "chain");
   await page.getByRole("link", { name: /^load-/ }).click();
   await page.getByRole("link", { name: "Overview" }).last().click();
   const id = page.locator(".facts dd").last();
