@@ -285,7 +285,8 @@ fn plan_lines(plan: &RecoveryPlan, keeps_access: bool) -> Vec<String> {
     }
     if !plan.kept_members.is_empty() {
         let kept = plan.kept_members.join(", ");
-        lines.push(format!("These control nodes stay, and get all data: {kept}. Continue only while each removed one is off."));
+        lines.push(format!("These control nodes stay, and get all data: {kept}."));
+        lines.push("If you have removed one of them, keep it off, and run `ring cluster remove` again afterwards.".to_owned());
     }
     if !plan.lost_members.is_empty() {
         lines.push("The cluster permanently rejects these control nodes. They stop, and must join again:".to_owned());
