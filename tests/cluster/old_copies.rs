@@ -197,6 +197,28 @@ fn a_recovery_returns_no_access_that_was_revoked_after_the_copy() {
 }
 
 #[test]
+fn a_recovery_trusts_no_other_control_node_by_default() {
+    let cluster = Cluster::loopback(3, 1).unwrap();
+    let id = cluster.status_of(0).unwrap()["id"].as_str().unwrap().to_owned();
+    let copies = [0, 1].map(|control| OldCopy::take(cluster.control(control), "store").unwrap());
+    // No agent knows of a removal of this one.
+    cluster.control(2).kill9().unwrap();
+    cluster.wait_status(&cluster.apply_one(job("later", Runtime::Process, "true")).unwrap(), "completed").unwrap();
+
+    copies.iter().try_for_each(OldCopy::restore).unwrap();
+    (0..2).try_for_each(|control| cluster.control(control).start()).unwrap();
+    let has_halted = || cluster.get_from(0, "/problems").is_ok_and(|reply| reply.body.contains("cluster_behind"));
+    wait::until(IN_TIME, "the halt", has_halted).unwrap();
+    let password = cluster.control(0).cli().ok(["cluster", "recover", "--yes-i-know", &id]).unwrap();
+    let logs_in = || flags::login_request(cluster.control(0), password.trim()).send().is_ok_and(|reply| reply.status == 200);
+    wait::until(IN_TIME, "the new password", logs_in).unwrap();
+    cluster.control(2).start().unwrap();
+    for other in [1, 2] {
+        assert_eq!(cluster.control(other).wait_exit(IN_TIME).unwrap().code(), Some(6));
+    }
+}
+
+#[test]
 fn a_recovery_keeps_no_control_node_that_was_removed_after_the_copy() {
     let cluster = Cluster::loopback(3, 1).unwrap();
     let (id, removed) = (cluster.status_of(0).unwrap()["id"].as_str().unwrap().to_owned(), cluster.control(2));

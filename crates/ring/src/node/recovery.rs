@@ -233,7 +233,7 @@ pub(super) fn recover(settings: &NodeSettings, args: &ClusterRecover) -> ExitCod
 fn recover_cluster(settings: &NodeSettings, args: &ClusterRecover) -> Result<(), Failure> {
     let recovery =
         Recovery::open(&settings.paths.data_dir, &node_settings(settings).map_err(plain)?).map_err(|error| failure(&error))?;
-    let plan = recovery.plan();
+    let plan = recovery.plan(args.keep_access);
     for line in plan_lines(&plan, args.keep_access) {
         if args.dry_run {
             print_data(&line).map_err(|error| (error.to_string(), None))?;
@@ -257,6 +257,8 @@ fn recover_cluster(settings: &NodeSettings, args: &ClusterRecover) -> Result<(),
         print_note(&format!(
             "The cluster continues with generation {generation}, and this is its only control node. Next step: ring server start"
         ));
+    }
+    if !plan.lost_members.is_empty() {
         print_note(&format!("The cluster rejects the other control nodes. {REJOIN_CONTROL_NODES}"));
     }
     let Some((user, password)) = login else { return Ok(()) };
@@ -283,11 +285,6 @@ fn plan_lines(plan: &RecoveryPlan, keeps_access: bool) -> Vec<String> {
         lines.push(format!("Control node {id} ({name}) becomes its only control node."));
         lines.push(format!("Its last log entry: index {}, term {}, {}. Later changes are lost.", plan.index, plan.term, plan.at));
     }
-    if !plan.kept_members.is_empty() {
-        let kept = plan.kept_members.join(", ");
-        lines.push(format!("These control nodes stay, and get all data: {kept}."));
-        lines.push("If you have removed one of them, keep it off, and run `ring cluster remove` again afterwards.".to_owned());
-    }
     if !plan.lost_members.is_empty() {
         lines.push("The cluster permanently rejects these control nodes. They stop, and must join again:".to_owned());
     }
@@ -297,8 +294,8 @@ fn plan_lines(plan: &RecoveryPlan, keeps_access: bool) -> Vec<String> {
         lines.push(format!("These keep their access, even if a lost change has revoked it: {admitted}."));
     } else {
         lines.push(format!("A lost change can have revoked any access, so all these lose theirs: {admitted}."));
-        lines.push("You get a new password, and hosts that are no control nodes wait for `ring node admit`.".to_owned());
-        lines.push("If you have revoked and removed nothing, --keep-access keeps all logins and hosts.".to_owned());
+        lines.push("You get a new password, and the other hosts wait for `ring node admit`.".to_owned());
+        lines.push("If you have revoked and removed nothing, --keep-access keeps all logins and hosts, after a halt also the control nodes.".to_owned());
     }
     lines
 }

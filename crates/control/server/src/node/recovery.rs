@@ -54,8 +54,6 @@ pub struct RecoveryPlan {
     pub is_running: bool,
     /// The control nodes that the cluster loses: id, name and cluster address.
     pub lost_members: Vec<(MemberId, String, String)>,
-    /// The names of the other control nodes that stay.
-    pub kept_members: Vec<String>,
 }
 
 /// The result of a recovery.
@@ -112,12 +110,16 @@ impl Recovery {
         current_members(&self.store.state).filter(|member| member.id != self.member.id)
     }
 
+    /// A quorum has committed a halt, so the other control nodes exist. But only the user knows that none was removed since the copy.
+    fn keeps_members(&self, keeps_access: bool) -> bool {
+        keeps_access && self.store.state.halt().is_some()
+    }
+
     /// Returns the effects of the recovery.
-    pub fn plan(&self) -> RecoveryPlan {
+    pub fn plan(&self, keeps_access: bool) -> RecoveryPlan {
         let (term, index) = self.store.last();
-        let lost = self.others().filter(|_| self.store.state.halt().is_none());
+        let lost = self.others().filter(|_| !self.keeps_members(keeps_access));
         let state = &self.store.state;
-        let kept = self.others().filter(|member| state.halt().is_some_and(|halt| halt.keeps_member(member.id)));
         let users = state.users().map(|user| format!("user {}", user.username));
         let tokens = state.tokens().filter(|token| !token.name.is_empty()).map(|token| format!("token {}", token.name));
         let rules = state.trust_rules().map(|rule| format!("trust rule {}", rule.name));
@@ -132,7 +134,6 @@ impl Recovery {
             halt: self.store.state.halt().cloned(),
             is_running: self.lock.is_some(),
             lost_members: lost.map(|m| (m.id, m.name.to_string(), m.address.clone())).collect(),
-            kept_members: kept.map(|member| member.name.to_string()).collect(),
         }
     }
 
@@ -141,12 +142,11 @@ impl Recovery {
     /// # Errors
     /// [`NodeError`] when the data directory cannot be written.
     pub fn run(self, keeps_access: bool) -> Result<Recovered, NodeError> {
+        let keeps_members = self.keeps_members(keeps_access);
         let Self { lock: _lock, files, record, member, store } = self;
         let name = Name::new(&member.name).map_err(|reason| NodeError::Name { name: member.name.clone(), why: reason })?;
         let seen = store.state.halt().map_or_default(|halt| halt.generation);
         let generation = max_by_key(store.state.incarnation(), seen, |one| one.number()).after(rand::random());
-        // A quorum has committed the halt, so the other control nodes exist.
-        let keeps_members = store.state.halt().is_some();
         let revokes_access = !keeps_access;
         let (login, new_password) = revokes_access.then(|| new_login(&store.state)).transpose()?.unzip();
         let begin = NewIncarnation { keeps_members, revokes_access, ..incarnation(generation, &name, &member) };
