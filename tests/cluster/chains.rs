@@ -159,13 +159,16 @@ fn an_unclear_chain_is_refused() {
         (vec![nightly("a"), after(plain("b"), &["a"]), after(nightly("c"), &["b"])], "cannot have a second schedule"),
         (vec![nightly("a"), after(worker("b", Runtime::Process, "true"), &["a"])], "a worker cannot wait"),
         (vec![nightly("a"), early], "set condition to completed"),
-        (vec![with(plain("a"), "artifacts", "/out".into()), after(nightly("b"), &["a"])], "'a' runs only once"),
+        (vec![plain("a"), after(nightly("b"), &["a"])], "'a' runs only once"),
         (vec![nightly("a"), after(plain(&"b".repeat(61)), &["a"])], "shorten the name"),
     ] {
         let error = apply(&cluster, deployments).error().unwrap();
         assert!(error.contains(cause), "{error}");
     }
     assert_eq!(cluster.get_any("/deployments").unwrap(), json!([]));
+    let once = with(nightly("z"), "depends_on", json!([{ "deployment": "y", "condition": "deployed" }]));
+    let file = manifest([plain("y"), once]);
+    assert_eq!(cluster.apply(&file).unwrap().len(), 2);
     apply(&cluster, [nightly("a"), after(plain("b"), &["a"])]).ok().unwrap();
     assert!(apply(&cluster, [plain("a")]).error().unwrap().contains("apply both in one manifest"));
 }

@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 
 use ring_api::manifest::{DeploymentEntry, Manifest};
-use ring_api::model::WarningKind;
 use ring_state::State;
-use ring_types::{Kind, MountSpec, Name, Prerequisite, Rule, Specification, Violation};
+use ring_types::{DependencySpec, Kind, Name, Prerequisite, Rule, Specification, Violation};
 
 use super::dependencies::spec_of;
 
@@ -16,13 +15,9 @@ pub(super) fn mark(manifest: &mut Manifest, state: &State) -> Vec<Violation> {
     for (entry, schedules) in manifest.deployments.iter_mut().zip(reached) {
         found.extend(join_chain(entry, &schedules));
     }
-    let mut warnings = Vec::new();
     for entry in &manifest.deployments {
         found.extend(outside_dependents(manifest, entry, state));
-        warnings.push(check_dependencies(manifest, entry, state, &mut found));
-    }
-    for (entry, warnings) in manifest.deployments.iter_mut().zip(warnings) {
-        entry.warnings.add(WarningKind::Data, warnings);
+        found.extend(unclear_dependencies(manifest, entry, state));
     }
     found
 }
@@ -94,28 +89,24 @@ fn outside_dependents(manifest: &Manifest, entry: &DeploymentEntry, state: &Stat
     Some(violation(entry, if entry.spec.chain.is_some() { "depends_on" } else { "schedule" }, message))
 }
 
-/// Adds the violations in the dependencies of a scheduled job or a step, and returns the warnings.
-fn check_dependencies(manifest: &Manifest, entry: &DeploymentEntry, state: &State, found: &mut Vec<Violation>) -> Vec<String> {
-    let mut warnings = Vec::new();
-    for (i, dependency) in entry.spec.depends_on.iter().enumerate().filter(|_| entry.spec.is_template()) {
-        let Some(job) = spec_of(manifest, entry, dependency, state).filter(|one| one.kind == Kind::Job) else { continue };
-        let (name, field) = (&job.name, format!("depends_on[{i}]"));
-        if job.is_template() && dependency.condition != Prerequisite::Completed {
-            let message = format!("a step of a chain starts after the end of '{name}': set condition to completed");
-            found.push(violation(entry, &field, message));
-        } else if !job.is_template() && dependency.condition != Prerequisite::Deployed && !serves_worker(manifest, job, state) {
-            let message = format!(
+/// The violations in the dependencies of a scheduled job or a step.
+fn unclear_dependencies(manifest: &Manifest, entry: &DeploymentEntry, state: &State) -> Vec<Violation> {
+    let check = |(i, dependency): (usize, &DependencySpec)| {
+        let job = spec_of(manifest, entry, dependency, state).filter(|one| one.kind == Kind::Job)?;
+        let name = &job.name;
+        let message = match dependency.condition {
+            Prerequisite::Completed if job.is_template() => return None,
+            _ if job.is_template() => format!("a step of a chain starts after the end of '{name}': set condition to completed"),
+            Prerequisite::Deployed => return None,
+            _ if serves_worker(manifest, job, state) => return None,
+            _ => format!(
                 "'{name}' runs only once, so each run would get the same result: give the schedule to the first job of the chain; \
                  if once is enough, set condition to deployed"
-            );
-            if passes_files(job, &entry.spec) {
-                found.push(violation(entry, &field, message));
-            } else {
-                warnings.push(message);
-            }
-        }
-    }
-    warnings
+            ),
+        };
+        Some(violation(entry, &format!("depends_on[{i}]"), message))
+    };
+    entry.spec.depends_on.iter().enumerate().filter(|_| entry.spec.is_template()).filter_map(check).collect()
 }
 
 /// Such a job is a migration, which is meant to run once.
@@ -124,9 +115,4 @@ fn serves_worker(manifest: &Manifest, job: &Specification, state: &State) -> boo
     let needs_job = |one: &Specification| one.depends_on.iter().any(|dependency| dependency.deployment == job.name.as_str());
     let mut all = manifest.deployments.iter().map(|entry| &entry.spec).chain(stored);
     all.any(|one| one.kind == Kind::Worker && one.namespace == job.namespace && needs_job(one))
-}
-
-fn passes_files(job: &Specification, dependent: &Specification) -> bool {
-    let is_mounted = |data: &MountSpec| dependent.volumes.iter().any(|one| (one.kind, &one.source) == (data.kind, &data.source));
-    job.artifacts.is_some() || job.volumes.iter().any(|mount| mount.is_writable_data() && is_mounted(mount))
 }
