@@ -31,7 +31,7 @@ start_private_server() {
     local setting options=''
     echo 'local all all trust' >/run/private.conf
     for setting in listen_addresses= unix_socket_directories=/run/postgresql hba_file=/run/private.conf archive_mode=off \
-        hot_standby=off synchronous_standby_names=; do options+=" -c $setting"; done
+        hot_standby=off synchronous_standby_names= local_preload_libraries=; do options+=" -c $setting"; done
     rm -f "$1/postmaster.pid"
     "$(programs_for "$1")/pg_ctl" start --wait --timeout 86400 --pgdata "$1" --options "$options"
     # pg_ctl does not wait for the end of a restore.

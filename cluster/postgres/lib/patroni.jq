@@ -20,7 +20,8 @@
       authentication: {superuser: $login, replication: $login},
       # `md5` also accepts passwords that are stored with SCRAM.
       pg_hba: ["local all all trust", "local replication all trust", "host all all all md5", "host replication all all md5"],
-      parameters: {unix_socket_directories: "/run/postgresql"},
+      # Extensions use the two other lists of libraries, so a change for one of them keeps this library.
+      parameters: {unix_socket_directories: "/run/postgresql", local_preload_libraries: "finish_commit"},
       basebackup: [{checkpoint: "fast"}]
     }
   }

@@ -92,7 +92,9 @@ fn no_fault_loses_an_acknowledged_row() {
 
 /// The faults, each with the distance of its host from that of the primary.
 fn plan(seed: u64) -> Vec<(Fault, usize)> {
-    let Ok(count) = std::env::var("RING_POSTGRES_FAULTS") else { return vec![(Fault::Update, 0), (Fault::DeadHost, 0)] };
+    let Ok(count) = std::env::var("RING_POSTGRES_FAULTS") else {
+        return vec![(Fault::Update, 0), (Fault::DeadHost, 0), (Fault::Partition, 0)];
+    };
     let mut rng = StdRng::seed_from_u64(seed);
     let mut random = |_| (*FAULTS.choose(&mut rng).unwrap(), [0, 0, 1, 2][rng.random_range(0..4)]);
     let each_once = [Fault::Update, Fault::RebootAll, Fault::DeadHost].into_iter().chain(FAULTS).map(|fault| (fault, 0));

@@ -4,6 +4,7 @@ A line has the way, the id of the row, the timeline of the server, and the times
 """
 
 import contextlib
+import multiprocessing
 import os
 import subprocess
 import threading
@@ -36,14 +37,24 @@ listen primary
 INSERT = "insert into acknowledged values (%s) returning left(pg_walfile_name(pg_current_wal_insert_lsn()), 8)"
 
 
-def write(way, address, pause):
+def cancel(connection):
+    with contextlib.suppress(psycopg2.Error):
+        connection.cancel()
+
+
+def write(way, address, pause, query_timeout=3600):
     while True:
         with contextlib.suppress(psycopg2.Error), contextlib.closing(psycopg2.connect(f"{address} connect_timeout=2")) as connection:
             connection.autocommit = True
             cursor = connection.cursor()
             while True:
                 row, begun = uuid.uuid4().hex, time.time()
-                cursor.execute(INSERT, [row])
+                timer = threading.Timer(query_timeout, cancel, [connection])
+                timer.start()
+                try:
+                    cursor.execute(INSERT, [row])
+                finally:
+                    timer.cancel()
                 os.write(RECORD, f"{way} {row} {cursor.fetchone()[0]} {begun} {time.time()}\n".encode())
                 time.sleep(pause)
         time.sleep(pause)
@@ -52,11 +63,11 @@ def write(way, address, pause):
 RECORD = os.open("/srv/acknowledged", os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
 with open("/tmp/haproxy.cfg", "w") as settings:
     settings.write(HAPROXY)
+# These would reach a second primary, and cancel each slow commit. They are processes, because a cancel can block all threads.
+for slot in range(3):
+    address = f"host={slot}.db tcp_user_timeout=3000 keepalives_idle=2 keepalives_interval=1"
+    multiprocessing.get_context("fork").Process(target=write, args=(f"slot{slot}", address, 0.5, 0.5), daemon=True).start()
 # Nothing but ring or HAProxy ends the connections of these two.
 threading.Thread(target=write, args=("name", "host=db", 0.1), daemon=True).start()
 threading.Thread(target=write, args=("haproxy", "host=127.0.0.1 port=5000", 0.1), daemon=True).start()
-# These would reach a second primary.
-for slot in range(3):
-    address = f"host={slot}.db tcp_user_timeout=3000 keepalives_idle=2 keepalives_interval=1"
-    threading.Thread(target=write, args=(f"slot{slot}", address, 0.5), daemon=True).start()
 subprocess.run(["haproxy", "-f", "/tmp/haproxy.cfg"], check=True)
