@@ -39,15 +39,13 @@ fn get(port: u16, path: &str) -> String {
 
 /// Returns the port of the ingress, which has answered one request.
 fn publish(dir: &tempfile::TempDir) -> (Cluster, u16) {
-    let sockets = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    let [port, http, https] = sockets.each_ref().map(|socket| socket.local_addr().unwrap().port());
-    let [backend, reserved @ ..] = sockets;
+    let [port, http, https] = [(); 3].map(|()| ring_testkit::ports::free_one().unwrap());
+    let backend = TcpListener::bind(("127.0.0.1", port)).unwrap();
     std::thread::spawn(move || serve(&backend));
     let cluster = start(dir, 1, &format!("[server.ingress]\nhttp_port = {http}\nhttps_port = {https}\n"));
     let mut web = worker("web", Runtime::Process, "sleep 600");
     web["routes"] = json!([{ "host": "shop.test", "port": port, "tls": false, "unavailable_page": "<h1>Back soon</h1>" }]);
     cluster.apply_one(web).unwrap();
-    drop(reserved);
     ring(&cluster, "ingress enable a1");
     wait::until(IN_TIME, "the route", || get(http, "/").starts_with("HTTP/1.1 200")).unwrap();
     (cluster, http)

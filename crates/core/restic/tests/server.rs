@@ -1,6 +1,6 @@
 //! Real S3 servers with HTTPS and a self-signed certificate.
 
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::{env, fs, thread};
@@ -68,7 +68,7 @@ impl Server {
         write_certificate(&certificate, &key);
         let bucket = data.join("backups");
         fs::create_dir_all(&bucket).unwrap();
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let port = ring_testkit::ports::free_one().unwrap();
         command.arg(format!("127.0.0.1:{port}")).arg(data).stdout(Stdio::null()).stderr(fs::File::create(&log).unwrap());
         let mut server = Self { process: command.spawn().unwrap(), port, certificate, key, bucket, _dir: dir };
         wait_until("the S3 server", || {

@@ -19,6 +19,11 @@ fn until(condition: &str, mut check: impl FnMut() -> bool) {
     }
 }
 
+/// The kernel gives its port to no other test after it is closed.
+fn reserved_socket() -> TcpListener {
+    TcpListener::bind(("127.0.0.1", ring_testkit::ports::free_one().unwrap())).unwrap()
+}
+
 fn head(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
     let (mut head, mut byte) = (Vec::new(), [0]);
     while !head.ends_with(b"\r\n\r\n") {
@@ -97,7 +102,7 @@ impl User {
 #[test]
 fn the_ingress_follows_its_role_and_survives_upgrades_and_crashes() {
     let user = User(tempfile::tempdir().unwrap());
-    let sockets = [(); 4].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let sockets = [(); 4].map(|()| reserved_socket());
     let [port, http, https, tcp] = sockets.each_ref().map(|socket| socket.local_addr().unwrap().port());
     let [backend, occupied @ ..] = sockets;
     std::thread::spawn(move || answer(backend));
@@ -153,7 +158,7 @@ fn the_ingress_follows_its_role_and_survives_upgrades_and_crashes() {
 #[test]
 fn a_route_takes_the_port_of_another_program_only_with_permission() {
     let user = User(tempfile::tempdir().unwrap());
-    let sockets = [(); 5].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let sockets = [(); 5].map(|()| reserved_socket());
     let [port, busy, http, https, later] = sockets.each_ref().map(|socket| socket.local_addr().unwrap().port());
     let [backend, service, free @ ..] = sockets;
     drop(free);
