@@ -74,12 +74,14 @@ fn check(lab: &Lab, cluster: &Cluster, disk: &SmallDisk, options: &str) {
         let name = format!("{full:?}").to_lowercase();
         let ran = run(lab, cluster, disk, (&name, options), full);
         let logs = cluster.cli().line(&format!("logs {name} -n {NAMESPACE}")).unwrap();
-        if full == Full::Never {
-            assert_eq!((ran.code, ran.stdout.lines().count(), logs.stderr.as_str()), (Some(0), LINES + 1, ""), "{}", ran.stderr);
+        let is_whole = ran.stdout.lines().count() == LINES + 1;
+        assert_eq!(logs.stderr.contains("disk was full"), full != Full::Never, "{full:?}: {}", logs.stderr);
+        // The live output needs no disk, but it ends with the agent.
+        if matches!(full, Full::Never | Full::UntilItsResult) {
+            assert!(ran.code == Some(0) && is_whole, "{full:?}: {}", ran.stderr);
         } else {
-            assert!(ran.stdout.lines().count() < LINES, "{full:?}: the disk has taken the output");
             assert!(ran.code == Some(1) && ran.stderr.contains("has completed, but its output"), "{full:?}: {}", ran.stderr);
-            assert!([&ran, &logs].iter().all(|one| one.stderr.contains("disk was full")), "{}\n{}", ran.stderr, logs.stderr);
+            assert!(ran.stderr.contains("disk was full") || ran.stderr.contains("the output stops here"), "{}", ran.stderr);
         }
     }
 }

@@ -8,6 +8,7 @@ mod compose;
 mod databases;
 mod devices;
 mod every_node;
+mod exact_output;
 mod exec;
 mod faults_agent;
 mod faults_docker;

@@ -44,6 +44,10 @@ fn streaming_node(code: Option<i32>, stream: impl Fn() -> Answer + Send + Sync +
         }
         ("DELETE", _) => Answer::Json(200, r#"{"revision":9}"#.to_owned()),
         (_, path) if path.contains("follow=true") => stream(),
+        // The node has no live output, so the client reads the log.
+        (_, path) if path.contains("/output?") => {
+            Answer::Problem(409, r#"{"title":"x","status":409,"code":"instance.not_running","detail":"x"}"#.to_owned())
+        }
         (_, path) if path.contains("/logs") => match &stored {
             Some(line) => Answer::Json(200, json!([line]).to_string()),
             None => Answer::Problem(404, r#"{"title":"x","status":404,"code":"object.not_found","detail":"x"}"#.to_owned()),
@@ -57,6 +61,7 @@ fn streaming_node(code: Option<i32>, stream: impl Fn() -> Answer + Send + Sync +
                 "id": ID, "created_at": "2026-04-12T13:20:00Z", "updated_at": "2026-04-12T13:21:00Z", "status": status,
                 "namespace": "default", "name": "dump", "kind": "job", "runtime": "docker", "image": "alpine", "replicas": 0,
                 "desired_replicas": 1, "exit_status": exit,
+                "instances": [{ "id": ID, "status": code.map_or("running", |_| "exited"), "started_at": "2026-04-12T13:20:00Z" }],
             });
             Answer::Json(200, judged(job).to_string())
         }

@@ -43,7 +43,7 @@ pub enum Control {
     Started(Started),
     /// From the client: the new size of its terminal.
     Resize(TerminalSize),
-    /// From the client, `true`: end of the input.
+    /// From the client, `true`: end of the input. From the server, last message of `output`: end of the output.
     Close(bool),
     /// From the server: the command has read this number of input messages, and the client can send as many more. From a client
     /// that set `window`: it has processed this number of output messages, and the server can send as many more.

@@ -3,12 +3,14 @@
 
 mod forward;
 mod history;
+mod output;
 
 use ring_types::{DeploymentStatus, Kind, Timestamp};
 use url::form_urlencoded;
 
 pub use self::forward::ForwardQuery;
 pub use self::history::{HistoryQuery, StatusRange};
+pub use self::output::OutputQuery;
 use crate::exec::{self, TerminalSize};
 use crate::model::{AuditOutcome, EventLevel};
 

@@ -28,7 +28,7 @@ message! {
     Upload => Upload { image, file, changes }
     UpdatePolicy => UpdatePolicy { parallelism, order, deadline, canary, stop_delay }
     CanaryPolicy => CanaryPolicy { replicas, weight, duration, max_error_rate, keep_previous }
-    LogPolicy => LogPolicy { archive, export }
+    LogPolicy => LogPolicy { archive, export, live }
     Schedule => Schedule { cron, timezone, overlap, catch_up, keep }
     Parallel => Parallel { completions, parallelism, max_failed }
     Concurrency => Concurrency { group, limit }

@@ -33,6 +33,7 @@ use crate::host::stop_marks::StopMarks;
 use crate::host::usage::{self as host_usage};
 use crate::instance::instances::Instances;
 use crate::instance::ledger::Ledger;
+use crate::instance::live_output::LiveOutputs;
 use crate::instance::outbox::Outbox;
 use crate::observation::export::{Collector, Export};
 use crate::observation::history::{self, UsageHistory};
@@ -176,6 +177,7 @@ pub(crate) fn open_context(
         host_boot,
         ledger,
         outbox: Outbox::default(),
+        live_outputs: LiveOutputs::default(),
         stats: Sampler::default(),
         stats_cache: StatsCache::default(),
         host_usage: Arc::default(),

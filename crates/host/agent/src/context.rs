@@ -24,6 +24,7 @@ use crate::host::rules::HostRules;
 use crate::host::stop_marks::StopMarks;
 use crate::host::usage::HostHistory;
 use crate::instance::ledger::Ledger;
+use crate::instance::live_output::LiveOutputs;
 use crate::instance::outbox::Outbox;
 use crate::observation::export::Export;
 use crate::observation::history::UsageHistory;
@@ -42,6 +43,7 @@ pub(crate) struct Context {
     pub(crate) host_boot: String,
     pub(crate) ledger: Ledger,
     pub(crate) outbox: Outbox,
+    pub(crate) live_outputs: LiveOutputs,
     pub(crate) stats: Sampler,
     pub(crate) stats_cache: StatsCache,
     pub(crate) host_usage: Arc<HostHistory>,

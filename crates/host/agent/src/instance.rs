@@ -6,6 +6,7 @@ pub mod desired;
 pub(crate) mod health;
 pub(crate) mod instances;
 pub(crate) mod ledger;
+pub(crate) mod live_output;
 pub(crate) mod mailbox;
 pub(crate) mod outbox;
 pub mod record;

@@ -10,8 +10,8 @@ use bollard::query_parameters::{RemoveContainerOptions, StopContainerOptions};
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use ring_runtime::{
-    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, ImageCheck, InstanceStats, LogLine, LogRequest, MemoryUser,
-    NativeHealth, Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, TerminalSize, ThawPlan,
+    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, ImageCheck, InstanceStats, LiveOutput, LogLine, LogRequest,
+    MemoryUser, NativeHealth, Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, TerminalSize, ThawPlan,
     VolumeFolder, Workload,
 };
 use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span, StartFailure, Timestamp};
@@ -364,6 +364,10 @@ impl Runtime for DockerRuntime {
 
     async fn attach(&self, instance: InstanceId, terminal: Option<TerminalSize>) -> Result<ExecSession, RuntimeError> {
         exec::attach(&self.containers, instance, terminal).await
+    }
+
+    async fn live_output(&self, instance: InstanceId) -> Result<Option<LiveOutput>, RuntimeError> {
+        exec::live_output(&self.containers, instance).await.map(Some)
     }
 
     async fn stats(&self, instance: InstanceId) -> Result<InstanceStats, RuntimeError> {

@@ -7,6 +7,7 @@ mod attach;
 mod end;
 mod held_input;
 mod input;
+mod live_output;
 mod output;
 mod processes;
 mod read_ahead;
@@ -27,6 +28,7 @@ use crate::containers::Containers;
 use crate::state::observed;
 pub(crate) use attach::attach;
 pub(crate) use end::{Purpose, end};
+pub(crate) use live_output::live_output;
 pub(crate) use output::exit_code;
 
 use end::EndOnDrop;

@@ -10,9 +10,9 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use ring_runtime::priority::killed_for_host;
 use ring_runtime::{
-    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, KnownDir, LogLine, LogRequest, MemoryUser,
-    Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, TerminalSize, ThawPlan, VolumeFolder, Workload,
-    remove_all,
+    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, KnownDir, LiveOutput, LogLine, LogRequest,
+    MemoryUser, Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, TerminalSize, ThawPlan, VolumeFolder,
+    Workload, remove_all,
 };
 use ring_runtime_host::hints::Hints;
 use ring_runtime_host::logs;
@@ -282,6 +282,10 @@ impl Runtime for ProcessRuntime {
 
     async fn attach(&self, instance: InstanceId, terminal: Option<TerminalSize>) -> Result<ExecSession, RuntimeError> {
         self.shared.blocking(move |shared| crate::attach::connect(&shared.dir(instance), terminal)).await
+    }
+
+    async fn live_output(&self, instance: InstanceId) -> Result<Option<LiveOutput>, RuntimeError> {
+        self.shared.blocking(move |shared| crate::live_output::connect(&shared.dir(instance)).map(Some)).await
     }
 
     async fn stats(&self, instance: InstanceId) -> Result<InstanceStats, RuntimeError> {

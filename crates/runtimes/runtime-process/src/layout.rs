@@ -82,6 +82,11 @@ impl InstanceDir {
         ["stdin", "stdout", "stderr", "stdin-end"].map(|name| self.0.join(name))
     }
 
+    /// The named pipe for a copy of the output.
+    pub(crate) fn live_output(&self) -> PathBuf {
+        self.0.join("live-output")
+    }
+
     /// The link to the terminal of an attached job.
     pub(crate) fn terminal(&self) -> PathBuf {
         self.0.join("terminal")

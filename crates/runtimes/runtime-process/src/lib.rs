@@ -23,6 +23,7 @@ mod env;
 mod exec;
 mod freeze;
 mod layout;
+mod live_output;
 mod mounts;
 mod observe;
 mod prepare;

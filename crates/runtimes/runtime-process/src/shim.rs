@@ -22,6 +22,7 @@ use crate::cgroup::Cgroup;
 use crate::env::{ShimAnswer, StartOrder};
 use crate::exec::EXEC;
 use crate::layout::InstanceDir;
+use crate::live_output::LiveCopy;
 use crate::record::{self, Exit, Started, Starting};
 use crate::{mounts, resolver};
 use execute::{ExecuteResult, execute};
@@ -91,8 +92,9 @@ async fn supervise(dir: &InstanceDir, order: StartOrder) -> io::Result<()> {
         answer(&ShimAnswer::Already);
         return Ok(());
     }
+    let live = LiveCopy::open(dir);
     match execute(&order, dir, cgroup.as_ref()) {
-        ExecuteResult::Running(child) => run(dir, *child, (&mut children, &mut terminate), logs, cgroup).await,
+        ExecuteResult::Running(child) => run(dir, *child, (&mut children, &mut terminate), (logs, live), cgroup).await,
         ExecuteResult::Failed { outcome, message } => {
             if let Some(cgroup) = &cgroup {
                 cgroup.remove();
@@ -111,7 +113,7 @@ async fn run(
     dir: &InstanceDir,
     mut child: std::process::Child,
     (children, terminate): (&mut Signal, &mut Signal),
-    logs: LogWriter,
+    (logs, live): (LogWriter, LiveCopy),
     cgroup: Option<Cgroup>,
 ) {
     let started_at = ring_runtime::now();
@@ -121,7 +123,7 @@ async fn run(
     // Without this record, the start only appears slow to the agent. The exit is recorded in any case.
     let _ = record::write(&dir.started(), &Started { process, at: started_at });
     answer(&ShimAnswer::Done);
-    let pumps = LogCopier::start(&mut child, logs);
+    let pumps = LogCopier::start(&mut child, logs, live);
     let mut signalled_at = None;
     let status = loop {
         tokio::select! {

@@ -44,7 +44,7 @@ pub use health::{ImageCheck, NativeHealth, NativeProbe, NativeVerdict};
 pub use images::{ImageStore, StoredImage};
 pub use ingress::Ingress;
 pub use known_dir::KnownDir;
-pub use logs::{LineCounter, LineSkipper, LogLine, LogRequest, LogSource};
+pub use logs::{LineCounter, LineSkipper, LiveOutput, LogLine, LogRequest, LogSource};
 pub use network::{ClusterAttachment, ClusterNetwork};
 pub use private::private_tmpfs;
 pub use removal::remove_all;
@@ -294,6 +294,13 @@ pub trait Runtime: Send + Sync + 'static {
     async fn attach(&self, instance: InstanceId, terminal: Option<TerminalSize>) -> Result<ExecSession, RuntimeError> {
         let _ = (instance, terminal);
         Err(RuntimeError::other(format!("the {} runtime cannot attach to an instance", self.kind())))
+    }
+
+    /// Connects to the output of an instance before its start. The log gets it too. The instance waits while the stream is not read,
+    /// until it is dropped. None if the runtime has only the log.
+    async fn live_output(&self, instance: InstanceId) -> Result<Option<LiveOutput>, RuntimeError> {
+        let _ = instance;
+        Ok(None)
     }
 
     /// Results of the runtime's own health check. None when the runtime does not check the instance, so that the agent has to

@@ -3,8 +3,10 @@
 mod count;
 
 use bytes::Bytes;
+use futures::stream::BoxStream;
 use ring_types::Timestamp;
 
+use crate::RuntimeError;
 pub use count::{LineCounter, LineSkipper};
 
 /// Source of a line.
@@ -15,6 +17,9 @@ pub enum LogSource {
     /// Standard error.
     Stderr,
 }
+
+/// The bytes of an instance as it has written them. The stream ends with an error if it lacks any.
+pub type LiveOutput = BoxStream<'static, Result<(LogSource, Bytes), RuntimeError>>;
 
 /// One line of output without its line end, or a part of a long line.
 #[derive(Clone, Debug, PartialEq, Eq)]

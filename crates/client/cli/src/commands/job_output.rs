@@ -1,8 +1,10 @@
 //! The output of jobs during a wait. Standard output and standard error stay separate.
 
+mod live;
+mod passed;
 mod reader;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
@@ -10,13 +12,13 @@ use ring_api::client::Client;
 use ring_api::model::LogStream;
 use ring_types::{DeploymentId, RuntimeKind};
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::timeout;
 
 use crate::commands::wait::request::WaitTarget;
 use crate::error::CliError;
 use crate::output::{ProgressDisplay, print_remote_output, print_warning};
-use reader::{LabelledItem, OutputItem, Reader};
+use reader::{LabelledItem, MAX_LINE_SIZE, OutputItem, Reader};
 
 /// Maximum number of lines in the queue.
 const QUEUE_SIZE: usize = 256;
@@ -34,6 +36,8 @@ pub(crate) struct JobOutput {
     unfinished: BTreeSet<DeploymentId>,
     /// Whether the terminal shows only the output while the job runs.
     attached: bool,
+    /// The beginning of a line for a terminal, where progress rows would overwrite it.
+    incomplete: BTreeMap<LogStream, Vec<u8>>,
     has_lost_output: bool,
     is_stdout_closed: bool,
 }
@@ -76,6 +80,7 @@ impl JobOutput {
             unfinished: jobs.clone(),
             jobs,
             attached,
+            incomplete: BTreeMap::new(),
             has_lost_output: false,
             is_stdout_closed: false,
         }
@@ -116,32 +121,53 @@ impl JobOutput {
     pub(crate) async fn finish(&mut self, ongoing: &BTreeSet<DeploymentId>, display: &ProgressDisplay) -> Result<(), CliError> {
         while !self.unfinished.is_subset(ongoing) {
             let Ok(Some(item)) = timeout(FINAL_OUTPUT_TIMEOUT, self.next()).await else { break };
-            self.print(&item, display)?;
+            self.print(item, display).await?;
         }
         Ok(())
     }
 
-    pub(crate) fn print(&mut self, (name, piece): &LabelledItem, display: &ProgressDisplay) -> Result<(), CliError> {
-        let label = name.as_ref().map_or_default(|name| format!("{name} | "));
-        let printed = display.suspend(|| match piece {
+    pub(crate) async fn print(&mut self, (name, item): LabelledItem, display: &ProgressDisplay) -> Result<(), CliError> {
+        let label = name.map_or_default(|name| format!("{name} | "));
+        // Other jobs would continue an incomplete line.
+        let print_lines = |stream, bytes: &[u8]| {
+            let end: &[u8] = if bytes.ends_with(b"\n") { b"" } else { b"\n" };
+            display.suspend(|| print_remote_output(stream, &[label.as_bytes(), bytes, end].concat()))
+        };
+        let printed = match item {
+            OutputItem::Data(stream, bytes) if !self.attached => print_lines(stream, &bytes),
+            OutputItem::Data(stream, bytes) if is_terminal(stream) => {
+                self.complete_lines(stream, &bytes).map_or(Ok(()), |lines| print_lines(stream, &lines))
+            }
+            // A full pipe must not block the reader, which answers the pings of the control node.
             OutputItem::Data(stream, bytes) => {
-                // Progress rows would overwrite an incomplete line on a terminal, and other jobs would continue it.
-                let adds_break = !bytes.ends_with(b"\n") && (!self.attached || is_terminal(*stream));
-                let end: &[u8] = if adds_break { b"\n" } else { b"" };
-                print_remote_output(*stream, &[label.as_bytes(), bytes, end].concat())
+                let written = spawn_blocking(move || print_remote_output(stream, &bytes)).await;
+                written.map_err(|error| CliError::Output(error.into()))?
             }
             OutputItem::Warning(message) => {
-                print_warning(&format!("{label}{message}"));
+                display.suspend(|| print_warning(&format!("{label}{message}")));
                 Ok(())
             }
-            OutputItem::Lost | OutputItem::End(_) => Ok(()),
-        });
+            OutputItem::Lost => Ok(()),
+            OutputItem::End(_) => {
+                let mut rest = self.incomplete.extract_if(.., |_, line| !line.is_empty());
+                rest.try_for_each(|(stream, line)| print_lines(stream, &line))
+            }
+        };
         // A reader such as `head` must neither stop a migration nor hide its result.
         let Err(CliError::OutputClosed) = printed else { return printed };
         if !std::mem::replace(&mut self.is_stdout_closed, true) {
             display.suspend(|| print_warning("standard output is closed; ring still waits for the result"));
         }
         Ok(())
+    }
+
+    /// Adds bytes to the incomplete line, and returns the lines that they complete.
+    fn complete_lines(&mut self, stream: LogStream, bytes: &[u8]) -> Option<Vec<u8>> {
+        let line = self.incomplete.entry(stream).or_default();
+        let end = bytes.iter().rposition(|byte| *byte == b'\n').map(|last| line.len() + last + 1);
+        line.extend_from_slice(bytes);
+        let end = end.or((line.len() >= MAX_LINE_SIZE).then_some(line.len()))?;
+        Some(line.drain(..end).collect())
     }
 }
 

@@ -115,6 +115,9 @@ fn manifest(args: &Run, namespace: &Name, name: &str) -> Value {
     if !environment.is_empty() {
         job["private"] = json!(["environment"]);
     }
+    if !args.detach {
+        job["logs"] = json!({ "live": true });
+    }
     let mut command = args.command.clone();
     if args.runtime == RuntimeKind::Process {
         command.insert(0, args.image().to_owned());

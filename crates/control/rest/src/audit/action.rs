@@ -25,6 +25,7 @@ const ACTION_NAMES: &[(Method, &str, &str)] = &[
     (Method::GET, "/deployments/{id}/attach", "deployment.attach"),
     (Method::POST, "/deployments/{id}/run", "deployment.run"),
     (Method::GET, "/deployments/{id}/forward", "deployment.forward"),
+    (Method::GET, "/deployments/{id}/output", "deployment.logs"),
     (Method::POST, "/deployments/{id}/rerun-failed", "deployment.rerun_failed"),
     (Method::POST, "/deployments/{id}/promote", "deployment.promote"),
     (Method::POST, "/releases/{namespace}/{name}/rollback", "release.rollback"),

@@ -134,6 +134,8 @@ pub(crate) const ROUTES: &[(Method, &str, AccessRule)] = &[
     (Method::GET, "/deployments/{id}/attach", Permission(Write, Deployments)),
     (Method::POST, "/deployments/{id}/run", Permission(Write, Deployments)),
     (Method::GET, "/deployments/{id}/forward", Permission(Write, Deployments)),
+    // A reader replaces the former one, and can stall the job.
+    (Method::GET, "/deployments/{id}/output", Permission(Write, Deployments)),
     (Method::GET, "/deployments/{id}/events", Permission(Read, Deployments)),
     (Method::GET, "/deployments/{id}/metrics", Permission(Read, Deployments)),
     (Method::GET, "/deployments/{id}/health-checks", Permission(Read, Deployments)),

@@ -27,6 +27,7 @@ mod indexes;
 mod ingress;
 mod join_tokens;
 mod keys;
+mod live_output;
 mod login;
 mod logs;
 mod meta;
@@ -92,6 +93,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         events::routes(),
         exec::routes(),
         forward::routes(),
+        live_output::routes(),
         health_checks::routes(),
         history::routes(),
         images::routes(),

@@ -79,6 +79,7 @@ fn own_settings(source: &Deployment, job: DeploymentId, body: &RunFrom) -> Resul
     let manifest = json!({
         "name": name, "namespace": spec.namespace, "kind": "job", "runtime": spec.runtime, "image": spec.image, "command": command,
         "entrypoint": entrypoint, "environment": environment, "working_dir": working_dir, "volumes": volumes, "timeout": timeout,
+        "logs": { "live": body.live_output },
     });
     let parsed = Manifest::from_json(manifest.to_string().as_bytes()).map_err(|error| match error {
         ManifestError::Syntax { message } | ManifestError::Foreign { message } => {

@@ -35,6 +35,7 @@ fn unexpected_reply(expected: Outcome, who: &Caller, route: &Route, answer: &Ans
 fn usual(who: &Caller, route: &Route) -> u16 {
     match route.path.as_str() {
         "/deployments/{id}/exec" | "/deployments/{id}/forward" => 409, // It has no running instance.
+        "/deployments/{id}/output" => 409,                             // It has no `logs.live`.
         "/deployments/{id}/attach" => 409,                             // It waits for no client.
         "/deployments/{id}/indexes" => 409,                            // It is not a parallel job.
         "/deployments/{id}/artifacts" | "/deployments/{id}/artifacts/archive" => 409, // It has none.

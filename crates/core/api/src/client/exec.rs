@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::stream::{SplitSink, SplitStream};
 use futures::{SinkExt as _, StreamExt as _};
 use reqwest::{Method, StatusCode, Upgraded, Version, header};
-use ring_types::DeploymentId;
+use ring_types::{DeploymentId, InstanceId};
 use tokio::time::timeout;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
@@ -126,6 +126,14 @@ impl Client {
     ) -> Result<ExecSession, ClientError> {
         let size = terminal.map_or_default(|size| format!("&rows={}&columns={}", size.rows, size.columns));
         self.open_session(&format!("/deployments/{job}/attach?window={window}{size}")).await
+    }
+
+    /// Reads the exact output of a job with `logs.live`, after the first `offset` bytes. [`crate::exec::WINDOW`] applies.
+    ///
+    /// # Errors
+    /// [`ErrorCode::InstanceNotRunning`] if only the log has this output.
+    pub async fn live_output(&self, job: DeploymentId, instance: InstanceId, offset: u64) -> Result<ExecSession, ClientError> {
+        self.open_session(&format!("/deployments/{job}/output?instance={instance}&offset={offset}")).await
     }
 
     /// Opens a WebSocket of the exec protocol.

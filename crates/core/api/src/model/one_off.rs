@@ -34,6 +34,8 @@ pub struct RunFrom {
     pub stdin: bool,
     /// The job waits in the same way, and runs on a terminal.
     pub tty: bool,
+    /// Sets `logs.live`, for a client that reads `GET /deployments/{id}/output`.
+    pub live_output: bool,
 }
 
 /// Reply to `POST /deployments/{id}/run`.

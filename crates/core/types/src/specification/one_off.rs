@@ -72,8 +72,9 @@ impl Specification {
         job.mark_private(own.environment.keys().map(|name| crate::ValuePlace::Variable(name).to_string()));
         job.process.entrypoint = own.process.entrypoint.clone().or(job.process.entrypoint);
         job.process.working_dir = own.process.working_dir.clone().or(job.process.working_dir);
+        job.logs.live = own.logs.live;
         if stdin || tty {
-            job.logs = LogPolicy { archive: false, export: false };
+            job.logs = LogPolicy { archive: false, export: false, live: false };
         }
         if let Some(memory) = memory {
             job.resources.limits.memory = Some(memory);

@@ -83,6 +83,8 @@ pub(crate) struct InstanceTask {
     client: Option<ClientRequest>,
     /// From the start to the exit of an attached job, with the session of its client until that answer.
     attachment: Option<(Attachment, Option<ExecSession>)>,
+    /// From the first attempt to start a job with `logs.live`.
+    live_output: Option<crate::instance::live_output::Owner>,
     /// The failing step and its number of consecutive failures.
     failing: Option<(&'static str, u32)>,
 }
@@ -125,6 +127,7 @@ impl InstanceTask {
             grant: Grant::default(),
             client: None,
             attachment: None,
+            live_output: None,
             failing: None,
         }
     }
@@ -374,6 +377,7 @@ impl InstanceTask {
         if !self.attach(&*runtime).await? {
             return Ok(());
         }
+        self.open_live_output(&*runtime).await?;
         match runtime.start(self.instance).await {
             Err(RuntimeError { kind: RuntimeErrorKind::Start(cause), message, obstacle, .. }) => {
                 (self.run_state.failure, self.run_state.obstacle) = (Some((cause, message)), obstacle);

@@ -286,6 +286,9 @@ impl SessionLoop {
             self.execs.begin(&start, async move { Ok(crate::data::volumes::stream::open(context, instances, request)?) })
         } else if start.attach {
             self.execs.attach(&self.instances, &start)
+        } else if let (Some(offset), Ok(instance)) = (start.output, start.instance_id.parse()) {
+            let context = Arc::clone(&self.context);
+            self.execs.begin(&start, async move { Ok(context.live_outputs.read(instance, offset)?) })
         } else if let Some(port) = start.port {
             self.execs.begin(&start, super::forward::open(Arc::clone(&self.instances), start.instance_id.clone(), port))
         } else {

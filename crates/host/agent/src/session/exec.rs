@@ -23,7 +23,7 @@ use crate::instance::instances::Instances;
 
 /// Maximum number of commands in one session.
 const MAX_COMMANDS: usize = 32;
-/// Maximum number of forwarded connections in one session. Browsers and connection pools open many.
+/// Maximum number of forwarded connections and live outputs in one session. Browsers and connection pools open many.
 const MAX_CONNECTIONS: usize = 256;
 /// Number of input messages that can wait for one command. The agent ends the command of a client that sends more.
 const INPUT_WINDOW: u32 = 32;
@@ -102,7 +102,7 @@ impl ExecSessions {
         let (size, sizes) = watch::channel(start.terminal.map(size));
         let receiver = InputReceiver { events: waiting, size: sizes };
         self.inputs.insert(start.stream, InputSender { events, size });
-        let streams = if start.port.is_some() { &mut self.connections } else { &mut self.streams };
+        let streams = if start.port.is_some() || start.output.is_some() { &mut self.connections } else { &mut self.streams };
         streams.begin(start.stream, start.window, |sender| async move { run(sender, open.await?, receiver).await })
     }
 

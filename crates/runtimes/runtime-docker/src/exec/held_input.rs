@@ -13,7 +13,9 @@ use bollard::errors::Error;
 use futures::StreamExt as _;
 use hyper::Request;
 use hyper::header::{CONNECTION, UPGRADE};
+use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
+use tokio::io::AsyncRead;
 use tokio::process::{Child, Command};
 use tokio_util::codec::LengthDelimitedCodec;
 use tokio_util::either::Either;
@@ -36,23 +38,38 @@ pub(super) async fn connect(address: &str, path: &str) -> Result<(Output, Writer
         Either::Left(local) => local.as_fd().try_clone_to_owned()?,
         Either::Right(remote) => remote.as_fd().try_clone_to_owned()?,
     };
-    let request = Request::post(path).header(CONNECTION, "Upgrade").header(UPGRADE, "tcp");
-    let response = http::send_on(connection, request, String::new()).await?;
-    let (output, input) = tokio::io::split(TokioIo::new(hyper::upgrade::on(response).await?));
+    let (output, input) = tokio::io::split(upgrade(connection, path).await?);
     // Each half owns the pipe of the holder, which must not read while the agent does.
     let of_output = Arc::new(hold(socket)?);
     let of_input = Arc::clone(&of_output);
-    let mut frames = LengthDelimitedCodec::builder();
-    frames.length_field_offset(4).length_adjustment(HEADER.cast_signed()).num_skip(0);
-    let output = frames.new_read(output).map(move |frame| {
-        let (_holder, frame) = (&of_output, frame?.freeze());
-        let message = frame.slice(HEADER..);
-        Ok(if frame[0] == STDERR { LogOutput::StdErr { message } } else { LogOutput::StdOut { message } })
+    let output = messages(output).inspect(move |_| {
+        let _holder = &of_output;
     });
     let input = InspectWriter::new(input, move |_| {
         let _holder = &of_input;
     });
     Ok((output.boxed(), Box::pin(input)))
+}
+
+/// A connection without input needs no holder.
+pub(super) async fn connect_output(address: &str, path: &str) -> Result<Output, Error> {
+    Ok(messages(upgrade(http::open(address).await?, path).await?))
+}
+
+async fn upgrade(connection: (http::Socket, &str), path: &str) -> Result<TokioIo<Upgraded>, Error> {
+    let request = Request::post(path).header(CONNECTION, "Upgrade").header(UPGRADE, "tcp");
+    let response = http::send_on(connection, request, String::new()).await?;
+    Ok(TokioIo::new(hyper::upgrade::on(response).await?))
+}
+
+fn messages(connection: impl AsyncRead + Send + 'static) -> Output {
+    let mut frames = LengthDelimitedCodec::builder();
+    frames.length_field_offset(4).length_adjustment(HEADER.cast_signed()).num_skip(0);
+    Box::pin(frames.new_read(connection).map(|frame| {
+        let frame = frame?.freeze();
+        let message = frame.slice(HEADER..);
+        Ok(if frame[0] == STDERR { LogOutput::StdErr { message } } else { LogOutput::StdOut { message } })
+    }))
 }
 
 fn hold(socket: OwnedFd) -> io::Result<Child> {

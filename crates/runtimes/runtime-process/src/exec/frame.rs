@@ -1,8 +1,9 @@
-//! Messages from the agent to the shim of a command: one byte for the type, four for the length, and the content.
+//! Messages between the agent and a shim: one byte for the type, four for the length, and the content.
 
 use std::io;
 
 use bytes::Bytes;
+use ring_runtime::LogSource;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 /// Maximum size of a frame. An order contains the environment.
@@ -14,7 +15,9 @@ pub(crate) enum Frame {
     Order(Bytes),
     /// Input of the command.
     Input(Bytes),
-    /// End of the input.
+    /// From the shim of an instance: its live output.
+    Output(LogSource, Bytes),
+    /// End of the input or the output.
     Close,
     /// Rows and columns of the terminal.
     Resize(u16, u16),
@@ -25,6 +28,8 @@ pub(crate) async fn write(to: &mut (impl AsyncWrite + Unpin), frame: &Frame) -> 
     bytes[0] = match frame {
         Frame::Order(content) => fill(&mut bytes, b'o', content),
         Frame::Input(content) => fill(&mut bytes, b'i', content),
+        Frame::Output(LogSource::Stdout, content) => fill(&mut bytes, b'1', content),
+        Frame::Output(LogSource::Stderr, content) => fill(&mut bytes, b'2', content),
         Frame::Close => b'c',
         Frame::Resize(rows, columns) => fill(&mut bytes, b'r', &[rows.to_be_bytes(), columns.to_be_bytes()].concat()),
     };
@@ -67,6 +72,8 @@ fn frame(kind: u8, content: Vec<u8>) -> io::Result<Frame> {
     match (kind, content.as_slice()) {
         (b'o', _) => Ok(Frame::Order(content.into())),
         (b'i', _) => Ok(Frame::Input(content.into())),
+        (b'1', _) => Ok(Frame::Output(LogSource::Stdout, content.into())),
+        (b'2', _) => Ok(Frame::Output(LogSource::Stderr, content.into())),
         (b'c', []) => Ok(Frame::Close),
         (b'r', [a, b, c, d]) => Ok(Frame::Resize(u16::from_be_bytes([*a, *b]), u16::from_be_bytes([*c, *d]))),
         _ => Err(io::Error::new(io::ErrorKind::InvalidData, "the frame is invalid")),

@@ -121,7 +121,7 @@ async fn forward_input(mut frames: Receiver, mut keys: CommandInput) {
             Frame::Input(bytes) => keys.write(&bytes).await,
             Frame::Close => keys.close().await,
             Frame::Resize(rows, columns) => keys.resize(rows, columns),
-            Frame::Order(_) => return,
+            Frame::Order(_) | Frame::Output(..) => return,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the output of one job, and detects each part of it that is missing.
+//! Reads the log of one job, and detects each part of it that is missing.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
@@ -14,13 +14,18 @@ use tokio::sync::mpsc::Sender;
 use tokio::sync::mpsc::error::SendError;
 use tokio::time::sleep;
 
+use super::passed::Passed;
+
 /// Maximum size of an incomplete line that is buffered.
-const MAX_LINE_SIZE: usize = 1 << 20;
+pub(super) const MAX_LINE_SIZE: usize = 1 << 20;
 /// Pause between two attempts to read the output of a job.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
+const INTERRUPTED: &str = "the output stops here: its node has lost the connection to this command or to the job, and the log cannot \
+                           continue it; the job is not affected";
+
 pub(crate) enum OutputItem {
-    /// A line with its line break, a part of a very long line, or a last line without a line break.
+    /// Any part of the output of an attached job. Otherwise a line with its line break, a part of a very long line, or the last one.
     Data(LogStream, Vec<u8>),
     Warning(String),
     /// A part of the output will never arrive. An earlier warning has the cause.
@@ -33,7 +38,7 @@ pub(crate) enum OutputItem {
 pub(crate) type LabelledItem = (Option<String>, OutputItem);
 
 /// Fails if the wait has ended.
-type Sent = Result<(), SendError<LabelledItem>>;
+pub(super) type Sent = Result<(), SendError<()>>;
 
 pub(super) struct Reader {
     pub(super) client: Client,
@@ -58,18 +63,28 @@ struct Received {
 impl Reader {
     /// Reads the output to its end, even if control nodes fail.
     pub(super) async fn run(self) -> Sent {
-        let mut items = self.client.follow_logs(self.job, &LogQuery::default());
+        if self.runtime.is_some() {
+            self.run_live().await?;
+        } else {
+            self.read_log(None, Passed::default()).await?;
+        }
+        self.send(OutputItem::End(self.job)).await
+    }
+
+    /// Reads the log of one instance or of all, without the part that has `passed` already.
+    pub(super) async fn read_log(&self, instance: Option<InstanceId>, mut passed: Passed) -> Sent {
+        let query = LogQuery { container: instance.map(|id| id.to_string()), ..LogQuery::default() };
+        let mut items = self.client.follow_logs(self.job, &query);
         let mut joiner = LineJoiner::default();
         let mut instances: BTreeMap<InstanceId, Received> = BTreeMap::new();
         let error = loop {
             match items.next().await {
                 Ok(Some(LogItem::Line(line))) => {
                     self.check_line(&line, instances.entry(line.instance).or_default()).await?;
-                    for (stream, bytes) in joiner.end_earlier_attempt(&line) {
-                        self.send(OutputItem::Data(stream, bytes)).await?;
-                    }
-                    if let Some(bytes) = joiner.add(&line) {
-                        self.send(OutputItem::Data(line.stream, bytes)).await?;
+                    let mut pieces = joiner.end_earlier_attempt(&line);
+                    pieces.extend(joiner.add(&line).map(|bytes| (line.stream, bytes)));
+                    if !self.send_new(pieces, &mut passed).await? {
+                        return self.report_loss(INTERRUPTED.to_owned()).await;
                     }
                     instances.entry(line.instance).or_default().last = Some((line.timestamp, line.line));
                 }
@@ -85,16 +100,29 @@ impl Reader {
                 Err(error) => break Some(error),
             }
         };
-        for ((_, stream), (_, bytes)) in joiner.incomplete {
-            self.send(OutputItem::Data(stream, bytes)).await?;
-        }
+        let rest = joiner.incomplete.into_iter().map(|((_, stream), (_, bytes))| (stream, bytes)).collect();
+        let continues = self.send_new(rest, &mut passed).await? && passed.is_found();
         if let Some(error) = error {
-            self.report_loss(format!("cannot follow the output: {error}")).await?;
+            self.report_loss(format!("cannot follow the output: {error}")).await
+        } else if self.runtime.is_some() && self.lacks_output(&instances).await {
+            self.send(OutputItem::Lost).await
+        } else if continues {
+            Ok(())
+        } else {
+            self.report_loss(INTERRUPTED.to_owned()).await
         }
-        if self.runtime.is_some() && self.lacks_output(&instances).await {
-            self.send(OutputItem::Lost).await?;
+    }
+
+    /// Returns false if the log differs from the output that has passed.
+    async fn send_new(&self, pieces: Vec<(LogStream, Vec<u8>)>, passed: &mut Passed) -> Result<bool, SendError<()>> {
+        for (stream, bytes) in pieces {
+            match passed.skip(stream, &bytes) {
+                Some([]) => {}
+                Some(new) => self.send(OutputItem::Data(stream, new.to_vec())).await?,
+                None => return Ok(false),
+            }
         }
-        self.send(OutputItem::End(self.job)).await
+        Ok(true)
     }
 
     /// Reports what the runtime has deleted before a line, or changed in it.
@@ -116,7 +144,7 @@ impl Reader {
         if may_be_replaced && !received.has_replaced_bytes && line.line.contains(char::REPLACEMENT_CHARACTER) {
             received.has_replaced_bytes = true;
             let message = "the output may be damaged: it contains U+FFFD, which Docker's log driver json-file stores for bytes \
-                           that are not UTF-8; pass binary data through base64, or write it to a volume";
+                           that are not UTF-8";
             self.send(OutputItem::Warning(message.to_owned())).await?;
             // A person reads a terminal, but a file or a pipe would keep the damage.
             if self.runtime.is_some() && !std::io::stdout().is_terminal() {
@@ -143,13 +171,13 @@ impl Reader {
         gaps.gaps.is_empty() && lines.pop().map(|line| (line.timestamp, line.line)) == received.last
     }
 
-    async fn report_loss(&self, message: String) -> Sent {
+    pub(super) async fn report_loss(&self, message: String) -> Sent {
         self.send(OutputItem::Warning(message)).await?;
         self.send(OutputItem::Lost).await
     }
 
-    async fn send(&self, item: OutputItem) -> Sent {
-        self.to.send((self.label.clone(), item)).await
+    pub(super) async fn send(&self, item: OutputItem) -> Sent {
+        self.to.send((self.label.clone(), item)).await.map_err(|_| SendError(()))
     }
 }
 

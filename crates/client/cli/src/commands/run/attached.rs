@@ -84,7 +84,7 @@ pub(super) async fn finish(client: &Client, job: &WaitTarget, rm: bool, end: Wai
         (None | Some(0), Some(failure)) => Err(failure),
         (None | Some(0), None) if !end.has_all_output => Err(CliError::failed(
             format!("job '{}' has completed, but its output is incomplete", job.1),
-            format!("show the stored output with: ring logs {}; write large output to a volume, with -v NAME:/out", job.1),
+            format!("show the stored output with: ring logs {}", job.1),
         )),
         // No output explains a program that has not run or was killed.
         (Some(code @ (126 | 127 | 137 | 143)), Some(failure)) => {

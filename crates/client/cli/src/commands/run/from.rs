@@ -55,6 +55,7 @@ async fn request(client: &Client, source: &Deployment, args: &Run) -> Result<Run
     (body.name, body.working_dir) = (args.name.as_ref().map(ToString::to_string), args.workdir.clone());
     (body.environment, body.memory, body.timeout) = (args.environment.iter().cloned().collect(), args.memory, args.timeout);
     (body.with_data, body.stdin, body.tty) = (args.from.with_data, args.from.stdin, args.from.tty);
+    body.live_output = !args.detach;
     if !args.volumes.is_empty() {
         let namespace = Name::new(&source.namespace).map_err(|error| CliError::Usage(format!("the namespace {error}")))?;
         let name = format!("{:.40}-run", source.name);

@@ -178,7 +178,7 @@ impl Wait<'_> {
             }
             let answer = tokio::select! {
                 Some(piece) = state.output.next() => {
-                    state.output.print(&piece, &state.display)?;
+                    state.output.print(piece, &state.display).await?;
                     state.print_due_results();
                     continue;
                 }

@@ -116,7 +116,7 @@ impl ExecRelay {
 /// Sends the final message and waits until the client closes the connection. If a connection is closed with unread data, the
 /// client can lose the final message.
 async fn close(mut sink: SplitSink<WebSocket, Message>, mut stream: SplitStream<WebSocket>, last: Control) {
-    let code = if matches!(last, Control::ExitCode(_)) { close_code::NORMAL } else { close_code::ERROR };
+    let code = if matches!(last, Control::Error(_)) { close_code::ERROR } else { close_code::NORMAL };
     let close_frame = Message::Close(Some(CloseFrame { code, reason: "".into() }));
     if sink.send(binary(Frame::Control(last))).await.is_ok() && sink.send(close_frame).await.is_ok() {
         while let Some(Ok(_)) = stream.next().await {}

@@ -153,6 +153,14 @@ impl LogFollower {
     /// Whether no instance can write more output.
     fn is_finished(&self) -> bool {
         let state = self.app.store.local_state();
+        let is_job = state.deployment(self.id).is_some_and(|one| one.spec.kind == Kind::Job);
+        // No later attempt has the id of this one.
+        if is_job && self.query.container.is_some() {
+            let mut selected = state.instances_of(self.id).filter(|one| is_selected(one, &self.query));
+            if selected.all(|one| one.state >= InstanceState::Exited) {
+                return true;
+            }
+        }
         let quiet = |id: DeploymentId| !state.instances_of(id).any(|i| i.state.is_live());
         let has_ended =
             |id: DeploymentId| state.deployment(id).is_none_or(|d| d.deleting || d.status.is_final() || d.spec.chain.is_some());

@@ -54,6 +54,8 @@ impl AccessRule {
             ("GET", "/deployments/{id}/exec" | "/deployments/{id}/attach" | "/deployments/{id}/forward") => {
                 may("deployments", true)
             }
+            // A reader can stall the job.
+            ("GET", "/deployments/{id}/output") => may("deployments", true),
             // The snapshot contains all encrypted values and password hashes.
             ("GET", "/cluster/snapshot") => may("cluster", true),
             // The security level controls access to hosts.

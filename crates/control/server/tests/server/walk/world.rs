@@ -45,6 +45,7 @@ impl Route {
         match self.path.as_str() {
             "/deployments/{id}/exec" => vec!["?command=true"],
             "/deployments/{id}/forward" => vec!["?port=1"],
+            "/deployments/{id}/output" => vec!["?instance=00000000-0000-0000-0000-000000000001"],
             _ if self.follows => vec!["", "?follow=true"],
             _ => vec![""],
         }

@@ -12,6 +12,7 @@ pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
         ("artifacts", spec.artifacts.is_some()),
         ("completions", spec.parallel.is_some()),
         ("concurrency", spec.concurrency.is_some()),
+        ("logs.live", spec.logs.live),
     ];
     for (field, _) in fields.into_iter().filter(|(_, set)| *set && spec.kind != Kind::Job) {
         found.push(violation(field, Rule::Worker, format!("{field} is for jobs: remove it, or write kind: job")));
@@ -30,6 +31,10 @@ pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
             let message = format!("each run adds its time to the name of the job: shorten the name to {limit} characters");
             found.push(violation("name", Rule::Length, message));
         }
+    }
+    if spec.logs.live && (spec.schedule.is_some() || spec.parallel.is_some() || spec.process.tty) {
+        let message = "logs.live has one reader, so it excludes schedule, completions and tty: remove it";
+        found.push(violation("logs.live", Rule::Invalid, message.to_owned()));
     }
     found.extend(spec.artifacts.as_deref().and_then(|folder| artifacts(spec, folder)));
     if let Some(parallel) = spec.parallel {

@@ -1,4 +1,4 @@
-//! Starts an attached job for its client, and gives the client its result.
+//! Connects a job to its client before the start, and gives an attached client its result.
 
 use std::sync::Arc;
 
@@ -8,6 +8,7 @@ use ring_types::{ExitOutcome, OneOff, Span, StartFailure};
 use super::InstanceTask;
 use crate::instance::attachment::Attachment;
 use crate::instance::client_request::ClientRequest;
+use crate::instance::desired::Desired;
 use crate::instance::record::{Phase, Record};
 use crate::instance::step::Client;
 use crate::session::last_heartbeat::since_boot;
@@ -44,6 +45,19 @@ impl InstanceTask {
             Err(error) => self.run_state.failure = Some((StartFailure::Create, error.message)),
         }
         Ok(self.attachment.is_some())
+    }
+
+    /// After an error, the reader finds no live output and reads the log, which reports what it lacks.
+    pub(super) async fn open_live_output(&mut self, runtime: &dyn Runtime) -> Result<(), RuntimeError> {
+        if self.live_output.is_some() || !matches!(&self.desired, Desired::Assigned(assignment) if assignment.spec.logs.live) {
+            return Ok(());
+        }
+        match runtime.live_output(self.instance).await {
+            Ok(output) => self.live_output = output.map(|output| self.context.live_outputs.add(self.instance, output)),
+            Err(error) if error.kind == RuntimeErrorKind::Unavailable => return Err(error),
+            Err(error) => tracing::warn!(instance = %self.instance, %error, "the job has no live output"),
+        }
+        Ok(())
     }
 
     /// Answers the client when the ledger knows that the job has started or never will.
