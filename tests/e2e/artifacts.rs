@@ -25,6 +25,7 @@ fn artifacts_reach_dependents_and_users() {
     let cluster = Cluster::in_lab_with(&lab, &["c1"], &["a1", "a2"], &options).unwrap();
     each_run_has_its_own_files(&lab, &cluster);
     a_job_without_its_artifacts_fails(&lab, &cluster);
+    all_indexes_get_the_files_of_the_first(&lab, &cluster);
     a_restarted_agent_stores_them(&lab, &cluster);
     a_deletion_frees_the_store(&cluster);
 }
@@ -74,6 +75,21 @@ fn a_job_without_its_artifacts_fails(lab: &Lab, cluster: &Cluster) {
         let fetched = cluster.cli().line(&format!("deployment artifacts test/{name} {}", lab.dir().join(name).display()));
         assert!(fetched.unwrap().error().unwrap().contains(cause));
     }
+}
+
+fn all_indexes_get_the_files_of_the_first(lab: &Lab, cluster: &Cluster) {
+    let dir = lab.dir().join("inputs");
+    let gate = Gate::new(&dir).unwrap();
+    let mut reader = after(gate.job("indexes", Runtime::Docker, 0), &["source"]);
+    let script = format!("cat /artifacts/source/file >>{}/seen; {}", dir.display(), reader["command"][2].as_str().unwrap());
+    (reader["command"][2], reader["completions"], reader["parallelism"]) = (script.into(), 2.into(), 1.into());
+    let ids = cluster.apply(&manifest([writer("source", "echo first >/out/file"), reader])).unwrap();
+    gate.wait_started("indexes").unwrap();
+    cluster.wait_status(&cluster.apply_one(writer("source", "echo second >/out/file")).unwrap(), "completed").unwrap();
+    cluster.ring("deployment delete test/source").unwrap();
+    gate.open().unwrap();
+    cluster.wait_status(&ids[0], "completed").unwrap();
+    assert_eq!(fs::read_to_string(dir.join("seen")).unwrap(), "first\nfirst\n");
 }
 
 fn a_restarted_agent_stores_them(lab: &Lab, cluster: &Cluster) {

@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
-use ring_state::{Action, ApplyDeployment, Command, EventKind, EventLevel, InstanceReport, ReplaceDeployment, Reply};
+use ring_state::{
+    Action, ApplyDeployment, Command, EventKind, EventLevel, InstanceReport, ReplaceDeployment, Reply, RunSchedule,
+};
 use ring_types::{
-    DependencySpec, DeploymentStatus, Epoch, ExitOutcome, InstanceState, NodeId, Prerequisite, PullPolicy, Specification,
+    DependencySpec, DeploymentStatus, Epoch, ExitOutcome, InstanceState, NodeId, Prerequisite, PullPolicy, Schedule,
+    Specification,
 };
 
 use crate::common::{self, World, deployment_id, instance_id, node_id};
@@ -77,6 +80,20 @@ fn the_build_passes_a_dependency_with_another_image() {
     run_job(&mut world, JOB, "sha256:a", 0);
     assert_eq!(start(&mut world, 3, node_id(1), "sha256:tool", false), "sha256:tool");
     assert_eq!(start(&mut world, WEB, node_id(2), "sha256:b", false), "sha256:a");
+}
+
+#[test]
+fn two_branches_of_a_run_have_one_build() {
+    let first = Specification { image: "tool".into(), schedule: Some(Schedule::new("0 3 * * *")), ..migration() };
+    let step = |name| Specification { chain: Some(common::name("migrate")), ..with_tag(common::job(name), &["migrate"]) };
+    let mut world = applied(vec![first, step("left"), step("right")]);
+    let run = deployment_id(9);
+    world.run(Command::RunSchedule(RunSchedule { id: deployment_id(JOB), run, environment: Default::default() }));
+    let jobs = world.state.whole_run_of(world.state.deployment(run).unwrap()).unwrap();
+    let [_, left, right] = [0, 1, 2].map(|at| jobs.jobs()[at].id.0.as_u128());
+    assert_eq!(start(&mut world, left, node_id(1), "sha256:a", false), "sha256:a");
+    assert_eq!(start(&mut world, right, node_id(2), "sha256:b", false), "sha256:a");
+    assert_eq!(world.state.pinned_image_digest(run), None);
 }
 
 #[test]

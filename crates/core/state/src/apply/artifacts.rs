@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use ring_types::image::ImageContents;
-use ring_types::{DeploymentId, ExitOutcome, InstanceId};
+use ring_types::{DeploymentId, DeploymentStatus, ExitOutcome, InstanceId};
 
 use super::{CommandResult, Tx};
-use crate::workloads::artifacts::image_name;
+use crate::workloads::artifacts::{image_name, input_prefix};
 use crate::{Deployment, Instance, InstanceReport, RefusalReason, Reply, Row, RowKey, StoredImage, Table};
 
 impl Tx<'_> {
@@ -32,15 +32,36 @@ impl Tx<'_> {
         is_lost.then(|| report.lost_artifacts.clone().unwrap_or_else(|| "its node no longer has them".to_owned()))
     }
 
-    /// Gives the artifacts of the completed indexes to the job that repeats the others.
+    /// Gives the artifacts of the completed indexes and their inputs to the job that repeats the others.
     pub(super) fn keep_artifacts(&mut self, job: &Deployment, successor: DeploymentId) {
         let completed = (0..job.index_count()).filter(|index| self.state.has_completed_index(job, *index));
         let kept = completed.filter_map(|index| {
             let image = self.state.artifacts_of(job, index)?;
             Some(StoredImage { name: image_name(successor, index, None), ..StoredImage::clone(image) })
         });
-        for image in kept.collect::<Vec<_>>() {
+        let inputs = self.state.kept_inputs(job).map(|(path, image)| input(successor, path, image));
+        for image in kept.chain(inputs).collect::<Vec<_>>() {
             self.put(Row::Image(Arc::new(image)));
+        }
+    }
+
+    /// Gives all attempts and indexes the same files, even if a dependency is deleted or runs again in between.
+    pub(super) fn keep_inputs(&mut self, job: &Deployment) {
+        if self.state.kept_inputs(job).next().is_some() {
+            return;
+        }
+        let found = self.state.artifacts_for(job).unwrap_or_default();
+        for image in found.into_iter().map(|(path, image)| input(job.id, &path, image)).collect::<Vec<_>>() {
+            self.put(Row::Image(Arc::new(image)));
+        }
+    }
+
+    /// A failed parallel job keeps them for `rerun --failed`.
+    pub(super) fn release_inputs(&mut self, job: &Deployment, status: DeploymentStatus) {
+        if status == DeploymentStatus::Completed || (status == DeploymentStatus::Failed && job.spec.parallel.is_none()) {
+            for key in self.state.kept_inputs(job).map(|(_, image)| image.key()).collect::<Vec<_>>() {
+                self.delete(RowKey::Image(key.into()));
+            }
         }
     }
 
@@ -49,4 +70,8 @@ impl Tx<'_> {
             self.delete(RowKey::Image(key.into()));
         }
     }
+}
+
+fn input(job: DeploymentId, path: &str, image: &StoredImage) -> StoredImage {
+    StoredImage { name: format!("{}{path}", input_prefix(job)), ..image.clone() }
 }

@@ -241,6 +241,7 @@ impl Tx<'_> {
         });
         if new_digest {
             self.record_member_digest(deployment.id);
+            self.share_build_with_run(deployment.id);
         }
     }
 

@@ -78,6 +78,7 @@ impl Tx<'_> {
         let Some(node) = self.state.node(planned.node).cloned() else { return false };
         let fits = self.accepts_instances(deployment)
             && !self.state.is_held_for_drill(deployment)
+            && !self.state.loses_inputs(deployment)
             && self.slot_exists(deployment, planned.slot)
             && self.state.instance(planned.id).is_none()
             && self.slot_is_free(deployment, planned)
@@ -89,6 +90,7 @@ impl Tx<'_> {
             && self.volumes_allow(node.id, deployment, planned.slot);
         let Some(gpus) = self.state.select_gpus(&node, deployment, planned.slot).filter(|_| fits) else { return false };
         self.follow_job_image(deployment);
+        self.keep_inputs(deployment);
         let (restarts, start_failures) = self.slot_history(deployment, planned);
         let instance = Instance {
             id: planned.id,
@@ -406,6 +408,7 @@ impl Tx<'_> {
             self.record_completion(current.id);
         }
         if moved {
+            self.release_inputs(current, *status);
             let level = match status {
                 DeploymentStatus::Pending
                 | DeploymentStatus::Creating

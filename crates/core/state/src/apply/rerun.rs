@@ -45,6 +45,10 @@ impl Tx<'_> {
             if let Reply::Deployments(restarted) = self.restart_member(&own, restart)? {
                 outcomes.extend(restarted);
             }
+            // The other steps have run this build.
+            if let Some(digest) = &job.image_digest {
+                self.pin_digest(own.successor, digest);
+            }
         }
         // Each restart has made its job a run of its own.
         for job in &jobs {

@@ -145,6 +145,7 @@ impl State {
         let deployments = deployments.chain(self.deployments_in(namespace).filter(suits));
         let mut images = deployments.flat_map(|one| {
             let artifacts = self.artifact_sources(one).flat_map(|source| self.all_artifacts_of(source));
+            let artifacts = self.kept_inputs(one).map(|(_, image)| image).chain(artifacts);
             self.needed_images(one).filter_map(|(_, image)| image).chain(self.image_copy(one)).chain(artifacts)
         });
         images.any(|image| image.blobs().any(|blob| blob.digest == digest))

@@ -80,6 +80,13 @@ impl State {
     }
 }
 
+impl Deployment {
+    /// Whether it has the tag of this job, and no digest of its own choice.
+    pub(crate) fn takes_build_of(&self, job: &Self) -> bool {
+        self.spec.runtime == job.spec.runtime && !names_digest(self) && tag_of(self).is_some_and(|tag| tag_of(job) == Some(tag))
+    }
+}
+
 fn names_digest(deployment: &Deployment) -> bool {
     deployment.spec.image.contains('@')
 }
