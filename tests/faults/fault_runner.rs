@@ -12,6 +12,7 @@ use ring_testkit::work::new_key;
 use ring_testkit::{Cluster, history, postgres, report, wait};
 use serde_json::json;
 
+use crate::faults::chain_client::Chain;
 use crate::faults::clock;
 use crate::faults::databases::Databases;
 use crate::faults::deployment_clients;
@@ -92,6 +93,7 @@ fn run_faults(mut faults: FaultInjector<'_>, seed: u64) -> Result<()> {
     // The short run shares the processors with all other tests.
     let load = if min_duration().is_zero() { Workload::new(cluster).light() } else { Workload::new(cluster) };
     let (registers, jobs) = (Registers::default(), Jobs::new(lab)?);
+    let chain = Chain::deploy(lab, cluster)?;
     let made = thread::scope(|scope| {
         let (load, registers, jobs) = (&load, &registers, &jobs);
         for client in 0..3 {
@@ -108,6 +110,8 @@ fn run_faults(mut faults: FaultInjector<'_>, seed: u64) -> Result<()> {
         made.and(healed)
     });
     made?;
+    wait_recovered(cluster, &load)?;
+    chain.check(cluster)?;
     check_results(&faults, &load, (&registers, &jobs))
 }
 
@@ -165,7 +169,6 @@ fn wait_recovered(cluster: &Cluster, load: &Workload<'_>) -> Result<()> {
 
 fn check_results(faults: &FaultInjector<'_>, load: &Workload<'_>, (registers, jobs): (&Registers, &Jobs<'_>)) -> Result<()> {
     let cluster = faults.cluster;
-    wait_recovered(cluster, load)?;
     let ended = jobs.check_all(cluster)?;
     let mut names = load.names();
     names.sort();

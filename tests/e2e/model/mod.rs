@@ -3,6 +3,7 @@
 //! Each sequence has its own namespace. Several run at the same time, so they also meet the elections and drains of the others.
 //! To add a command, extend `Step`, and check its promise in `user.rs`. CONTRIBUTING.md lists the variables for long runs.
 
+mod chains;
 mod compose;
 mod data;
 mod mistakes;

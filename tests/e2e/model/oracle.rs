@@ -49,6 +49,8 @@ pub(super) enum Rule {
     LostFiles,
     /// A service does not run, although no command has stopped it.
     ServiceDown,
+    /// A step has lacked the files of its dependency, or has read those of another run.
+    WrongInput,
 }
 
 #[derive(Clone, Debug)]

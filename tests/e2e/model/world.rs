@@ -73,6 +73,12 @@ impl World {
         cluster.control(leader).wait_ready().unwrap();
     }
 
+    pub(super) fn kill_agent(&self, host: &str) {
+        let _alone = self.drains.lock().unwrap();
+        let agent = self.net.cluster.agents().iter().find(|agent| agent.name() == host).unwrap();
+        agent.kill9().and_then(|()| agent.start()).unwrap();
+    }
+
     /// A drain waits for the jobs and updates of all sequences, so it does not always end.
     pub(super) fn drain(&self) {
         let (mut drains, cli) = (self.drains.lock().unwrap(), self.net.cluster.cli());
