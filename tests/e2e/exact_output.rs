@@ -99,14 +99,17 @@ impl Site {
     }
 
     fn the_log_continues_text_after_a_restart_of_the_agent(&self) {
-        let script = "printf 'one\\ntw'; until test -e text; do sleep 0.1; done; printf 'o\\nthree'";
+        // Docker gives all parts of a long line the time of the first one, so the error output makes its times run backwards.
+        let script = "x() { head -c 20000 /dev/zero | tr '\\0' x; }; x; until test -e text; do sleep 0.1; done; sleep 1; \
+                      echo note >&2; sleep 1; x; printf '\nend'";
         let mut clients = RUNTIMES.map(|runtime| self.start(runtime, script));
-        read_each(&mut clients, 6);
+        read_each(&mut clients, 20_000);
         self.cluster.agent(0).kill9().unwrap();
         fs::write(self.dir.join("text"), "").unwrap();
         self.cluster.agent(0).start().unwrap();
         for (runtime, (code, output, errors)) in RUNTIMES.into_iter().zip(clients.map(Client::finish)) {
-            assert_eq!((code, String::from_utf8(output).unwrap().as_str()), (Some(0), "one\ntwo\nthree"), "{runtime}: {errors}");
+            let is_exact = output == ("x".repeat(40_000) + "\nend").as_bytes();
+            assert!(code == Some(0) && is_exact && errors.contains("note\n"), "{runtime}: {} bytes, {errors}", output.len());
         }
     }
 

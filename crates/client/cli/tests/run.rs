@@ -30,12 +30,18 @@ fn events(items: &[Value]) -> String {
 
 /// A control node with a job. Without a `code`, the job runs until it is stopped. `stored` is the last line on its node.
 fn control_node(code: Option<i32>, output: &[Value], stored: Option<Value>) -> Stub {
+    let lines: Vec<_> = output.iter().filter(|item| item.get("line").is_some()).cloned().collect();
     let output = events(output) + END;
-    streaming_node(code, move || Answer::Events(output.clone(), Cut::Orderly), stored)
+    streaming_node(code, move || Answer::Events(output.clone(), Cut::Orderly), &lines, stored)
 }
 
-fn streaming_node(code: Option<i32>, stream: impl Fn() -> Answer + Send + Sync + 'static, stored: Option<Value>) -> Stub {
-    let is_stopped = AtomicBool::new(false);
+fn streaming_node(
+    code: Option<i32>,
+    stream: impl Fn() -> Answer + Send + Sync + 'static,
+    log: &[Value],
+    stored: Option<Value>,
+) -> Stub {
+    let (is_stopped, log) = (AtomicBool::new(false), events(log) + END);
     Stub::start(move |request| match (request.method.as_str(), request.path.as_str()) {
         ("POST", path) => {
             is_stopped.store(path.ends_with("/stop"), Ordering::SeqCst);
@@ -48,6 +54,7 @@ fn streaming_node(code: Option<i32>, stream: impl Fn() -> Answer + Send + Sync +
         (_, path) if path.contains("/output?") => {
             Answer::Problem(409, r#"{"title":"x","status":409,"code":"instance.not_running","detail":"x"}"#.to_owned())
         }
+        (_, path) if path.contains("/logs") && !path.contains("tail=") => Answer::Events(log.clone(), Cut::Orderly),
         (_, path) if path.contains("/logs") => match &stored {
             Some(line) => Answer::Json(200, json!([line]).to_string()),
             None => Answer::Problem(404, r#"{"title":"x","status":404,"code":"object.not_found","detail":"x"}"#.to_owned()),
@@ -91,6 +98,17 @@ fn line_breaks_are_neither_added_nor_awaited() {
     let (ran, is_deleted) = run(&output, None);
     assert_eq!((ran.code, ran.err.as_str(), is_deleted), (0, "", true));
     assert!(ran.out == part.repeat(100) + "\nabc", "the output has {} bytes", ran.out.len());
+}
+
+#[test]
+fn a_stream_that_has_skipped_a_line_is_completed_or_fails() {
+    let log = [line("1", &[]), line("2", &[]), line("3", &[])];
+    for (followed, code, out) in [([0, 1], 0, "1\n2\n3\n"), ([0, 2], 1, "1\n3\n")] {
+        let stream = events(&followed.map(|at| log[at].clone())) + END;
+        let stub = streaming_node(Some(0), move || Answer::Events(stream.clone(), Cut::Orderly), &log, None);
+        let ran = Home::new().run(&stub.address, &RUN);
+        assert_eq!((ran.code, ran.out.as_str()), (code, out), "{}", ran.err);
+    }
 }
 
 #[test]
@@ -203,7 +221,7 @@ fn output_continues_after_a_connection_has_become_silent() {
             Answer::Events(events(&[line("the error", &[])]) + END, Cut::Orderly)
         }
     };
-    let stub = streaming_node(Some(3), stream, None);
+    let stub = streaming_node(Some(3), stream, &[line("first", &[]), line("the error", &[])], None);
     let ran = Home::new().run(&stub.address, &RUN);
     assert!(stub.seen().iter().any(|request| request.headers.get("last-event-id").is_some_and(|id| id == "1")));
     assert_eq!((ran.code, ran.out.as_str()), (3, "first\nthe error\n"), "{ran:?}");

@@ -43,6 +43,8 @@ pub(crate) struct DuplicateFilter {
     /// Hashes of the last messages.
     seen: VecDeque<u64>,
     repeating: bool,
+    /// The time of the unfinished line of each output. Docker gives it to all parts of that line.
+    open_lines: [Option<Vec<u8>>; 2],
 }
 
 impl DuplicateFilter {
@@ -51,11 +53,14 @@ impl DuplicateFilter {
         let bytes: &[u8] = output.as_ref();
         let time = bytes.split(|byte| *byte == b' ').next().unwrap_or_default();
         let hash = hash(output);
-        let old = time < self.newest.as_slice() || self.repeating && time == self.newest.as_slice();
+        let open_line = &mut self.open_lines[usize::from(matches!(output, LogOutput::StdErr { .. }))];
+        let continues_line = open_line.as_deref() == Some(time);
+        let old = if self.repeating { time <= self.newest.as_slice() } else { time < self.newest.as_slice() && !continues_line };
         self.repeating = old && self.seen.contains(&hash);
         if self.repeating {
             return true;
         }
+        *open_line = (!bytes.ends_with(b"\n")).then(|| time.to_vec());
         if time > self.newest.as_slice() {
             time.clone_into(&mut self.newest);
         }
@@ -113,5 +118,13 @@ mod tests {
         assert!(new("2026-01-01T00:00:04Z aaa") && new("2026-01-01T00:00:04Z aaa"), "two parts of one line can be equal");
         assert!(new("2026-01-01T00:00:02Z other"), "an older time with new content");
         assert!(new("2026-01-01T00:00:05Z five"));
+    }
+
+    #[test]
+    fn an_equal_part_of_a_long_line_is_new_after_a_line_of_the_other_output() {
+        let mut repeats = DuplicateFilter::default();
+        let part = LogOutput::StdOut { message: "2026-01-01T00:00:01Z xxx".into() };
+        let between = LogOutput::StdErr { message: "2026-01-01T00:00:09Z note\n".into() };
+        assert!([&part, &between, &part].into_iter().all(|message| !repeats.is_duplicate(message)));
     }
 }

@@ -22,6 +22,8 @@ pub(super) struct Position {
     recent: VecDeque<(u64, u64)>,
     /// Time of the last message.
     time: Option<Timestamp>,
+    /// The time of the unfinished line of each output. Its further parts have that time too.
+    open_lines: [Option<Timestamp>; 2],
     /// The newest time of all messages, in the format of the engine.
     newest: Bytes,
 }
@@ -60,14 +62,15 @@ impl Position {
             self.recent.pop_front();
         }
         self.time = Some(message.line.at);
+        self.open_lines[usize::from(message.line.source == LogSource::Stderr)] = message.line.partial.then_some(message.line.at);
         if message.time > self.newest {
             self.newest = message.time.clone();
         }
     }
 
-    /// Time of the last message.
+    /// The earliest time that the next message can have, apart from a slight disorder.
     pub(super) fn time(&self) -> Option<Timestamp> {
-        self.time
+        self.open_lines.into_iter().chain([self.time]).flatten().min()
     }
 
     /// Prepares the comparison with repeated output. None before the first message.
@@ -145,6 +148,13 @@ mod tests {
                 assert_eq!(places(&all[..count], &all), expected, "after {count} messages of {all:?}");
             }
         }
+    }
+
+    #[test]
+    fn a_request_includes_the_rest_of_a_long_line() {
+        let mut all = messages(&[(1, "begin"), (9, "NOTE"), (1, "end"), (9, "NOTE")]);
+        all[0].line.partial = true;
+        assert_eq!((position(&all[..2]).time(), position(&all).time()), (Some(all[0].line.at), Some(all[3].line.at)));
     }
 
     #[test]

@@ -43,13 +43,25 @@ impl Passed {
         self.0.iter().map(|stream| stream.printed.length).sum()
     }
 
-    /// Returns the new part of these bytes of the log. None if the log differs from what was printed.
+    /// Returns the new part of these bytes of the log, which then counts as printed. None if the log differs from what was printed.
     pub(super) fn skip<'a>(&mut self, stream: LogStream, bytes: &'a [u8]) -> Option<&'a [u8]> {
         let stream = &mut self.0[usize::from(stream == LogStream::Stderr)];
         let left = stream.printed.length - stream.skipped.length;
         let (old, new) = bytes.split_at(left.min(bytes.len() as u64) as usize);
         stream.skipped.add(old);
-        (new.is_empty() || stream.is_found()).then_some(new)
+        if !new.is_empty() && !stream.is_found() {
+            return None;
+        }
+        stream.printed.add(new);
+        stream.skipped.add(new);
+        Some(new)
+    }
+
+    /// Prepares the comparison with the log from its beginning.
+    pub(super) fn rewind(&mut self) {
+        for stream in &mut self.0 {
+            stream.skipped = Digest::default();
+        }
     }
 
     /// Whether the log has had all that was printed.

@@ -100,16 +100,38 @@ impl Reader {
                 Err(error) => break Some(error),
             }
         };
-        let rest = joiner.incomplete.into_iter().map(|((_, stream), (_, bytes))| (stream, bytes)).collect();
-        let continues = self.send_new(rest, &mut passed).await? && passed.is_found();
+        let continues = self.send_new(joiner.into_rest(), &mut passed).await? && passed.is_found();
         if let Some(error) = error {
             self.report_loss(format!("cannot follow the output: {error}")).await
         } else if self.runtime.is_some() && self.lacks_output(&instances).await {
             self.send(OutputItem::Lost).await
-        } else if continues {
+        } else if continues && self.is_confirmed(instance, passed).await? {
             Ok(())
         } else {
             self.report_loss(INTERRUPTED.to_owned()).await
+        }
+    }
+
+    /// Compares the output of `ring run` with a second read of the finished log, and adds a missing end. A stream continues at a
+    /// time after each interruption, but the times in the log of an engine are not in order.
+    async fn is_confirmed(&self, instance: Option<InstanceId>, mut passed: Passed) -> Result<bool, SendError<()>> {
+        let Some(instance) = instance.filter(|_| matches!(self.runtime, Some(RuntimeKind::Docker | RuntimeKind::Podman))) else {
+            return Ok(true);
+        };
+        let mut items = self.client.output(self.job, &LogQuery { container: Some(instance.to_string()), ..LogQuery::default() });
+        let mut joiner = LineJoiner::default();
+        passed.rewind();
+        loop {
+            match items.next().await {
+                Ok(Some(LogItem::Line(line))) => {
+                    if !self.send_new(Vec::from_iter(joiner.add(&line).map(|bytes| (line.stream, bytes))), &mut passed).await? {
+                        return Ok(false);
+                    }
+                }
+                Ok(None) => return Ok(self.send_new(joiner.into_rest(), &mut passed).await? && passed.is_found()),
+                Err(error) if error.retryable() => sleep(RETRY_PAUSE).await,
+                Ok(Some(LogItem::Gap(_))) | Err(_) => return Ok(false),
+            }
         }
     }
 
@@ -189,6 +211,11 @@ struct LineJoiner {
 }
 
 impl LineJoiner {
+    /// The last lines without a line break.
+    fn into_rest(self) -> Vec<(LogStream, Vec<u8>)> {
+        self.incomplete.into_iter().map(|((_, stream), (_, bytes))| (stream, bytes)).collect()
+    }
+
     /// Returns the last lines without a line break, if `next` belongs to another attempt.
     fn end_earlier_attempt(&mut self, next: &LogLine) -> Vec<(LogStream, Vec<u8>)> {
         let streams = (next.index, LogStream::Stdout)..=(next.index, LogStream::Stderr);
