@@ -66,6 +66,9 @@ fn a_failed_run_continues_from_its_failed_steps() {
     let id = schedule_id(&cluster);
     let run = runs(&cluster, &id).remove(0);
     assert!(run["status"] == "failed" && run["exit_status"]["code"] == 1, "{run}");
+    for name in ["extract", "part"] {
+        assert_eq!(cluster.cli().line(&format!("deployment wait test/{name}")).unwrap().code, Some(1), "{name}");
+    }
     assert_eq!(results(&run), ["extract completed", "audit completed", "part failed", "merge failed"]);
     assert_eq!(take_starts(dir), ["audit", "extract", "part0", "part1"]);
     assert!(cluster.ring("schedule runs test/extract").unwrap().contains("skipped"));

@@ -66,7 +66,9 @@ fn check_ended(job: &Deployment) -> Result<()> {
     match &job.spec.artifacts {
         None => Err(refused(job, "has no artifacts: name a folder in the field artifacts of a job")),
         Some(_) if job.spec.is_template() => Err(refused(job, "runs on a schedule: select one of its runs")),
-        Some(_) if !job.is_finished_job() => Err(refused(job, "has not ended: wait for it with `ring deployment wait`")),
+        Some(_) if !job.is_finished_job() => {
+            Err(refused(job, &format!("has not ended: run `ring deployment wait {}/{}`", job.spec.namespace, job.spec.name)))
+        }
         Some(_) => Ok(()),
     }
 }

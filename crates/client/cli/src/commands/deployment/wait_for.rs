@@ -6,6 +6,7 @@ use ring_types::{DeploymentStatus, Span};
 
 use super::lookup::DeploymentArg;
 use crate::commands::explain::summary;
+use crate::commands::scheduled::jobs_of_newest_run;
 use crate::commands::wait::{Until, Wait};
 use crate::error::CliError;
 use crate::output::Reply;
@@ -34,7 +35,12 @@ pub(crate) async fn run(client: &Client, args: WaitFor) -> Result<Reply, CliErro
     };
     let until = args.status.map_or(Until::Done, Until::Status);
     let wait = Wait { client, until, timeout: args.timeout.map(Span::duration) };
-    let name = deployment.full_name();
-    let ended = wait.run(vec![(deployment.id, name.clone())]).await?;
-    Ok(Reply::lines(ended.iter().map(|deployment| format!("deployment {name} {}", summary(deployment))).collect()))
+    // A schedule has no result of its own.
+    let asks_for_result = matches!(args.status, None | Some(DeploymentStatus::Completed));
+    let mut watched = if asks_for_result { jobs_of_newest_run(client, &deployment).await? } else { Vec::new() };
+    if watched.is_empty() {
+        watched.push((deployment.id, deployment.full_name()));
+    }
+    let ended = wait.run(watched).await?;
+    Ok(Reply::lines(ended.iter().map(|one| format!("deployment {} {}", one.full_name(), summary(one))).collect()))
 }

@@ -275,5 +275,7 @@ pub(crate) async fn wait_for_jobs(
     let output = if logs { JobOutput::follow(client, &watched) } else { JobOutput::none() };
     let wait = Wait { client, until: Until::Done, timeout: timeout.map(Span::duration) };
     let done = wait.observe(watched, output, None).await?.into_result()?;
-    Ok(done.iter().fold(Reply::default(), |reply, job| reply.note(format!("deployment {} {}", job.full_name(), summary(job)))))
+    // The wait has printed the results of several jobs.
+    let [job] = &done[..] else { return Ok(Reply::default()) };
+    Ok(Reply::default().note(format!("deployment {} {}", job.full_name(), summary(job))))
 }
