@@ -230,7 +230,7 @@ const ROWS: &[Row] = &[
     ("Deployment", "logs", "logs: {}", |d| d.spec.logs.archive && d.spec.logs.export),
     ("Logs", "archive", "logs: {archive: false}", |d| !d.spec.logs.archive && d.spec.logs.export),
     ("Logs", "export", "logs: {export: false}", |d| d.spec.logs.archive && !d.spec.logs.export),
-    ("Logs", "live", "kind: job\nlogs: {live: true}", |d| d.spec.logs.live),
+    ("Logs", "live", "kind: job, logs: {live: true}", |d| d.spec.logs.live),
     ("Restart", "max", "restart: {max: 9}", |d| d.spec.restart.max == 9),
     ("Restart", "backoff", "restart: {backoff: 2s}", |d| d.spec.restart.backoff == Span::seconds(2)),
     ("Restart", "max_backoff", "restart: {max_backoff: 5m}", |d| d.spec.restart.max_backoff == Span::seconds(300)),

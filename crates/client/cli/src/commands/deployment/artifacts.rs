@@ -13,7 +13,7 @@ use sha2::{Digest as _, Sha256};
 use super::lookup::DeploymentArg;
 use crate::commands::scheduled::latest_run_or_self;
 use crate::error::CliError;
-use crate::output::{DownloadProgress, Reply};
+use crate::output::{DownloadProgress, Reply, print_warning};
 use crate::resolve::Named;
 
 #[derive(Debug, Args)]
@@ -32,15 +32,20 @@ pub(crate) async fn run(client: &Client, args: Artifacts) -> Result<Reply, CliEr
     if fs::read_dir(&args.directory).is_ok_and(|mut files| files.next().is_some()) {
         return Err(CliError::failed(format!("the folder {} is not empty", args.directory.display()), "name a new folder"));
     }
-    let mut missing = Vec::new();
+    let (mut missing, mut has_files) = (Vec::new(), false);
     for one in all {
         let index = job.indexes.is_some().then_some(one.index);
         if let Some(archive) = &one.archive {
             let dir = index.map_or_else(|| args.directory.clone(), |index| args.directory.join(index.to_string()));
             fetch(client, (job.id, one.index), archive, &dir).await?;
+            has_files |= fs::read_dir(&dir).is_ok_and(|mut files| files.next().is_some());
         } else {
             missing.push(index.map_or_default(|index| format!("index {index}: ")) + &one.message.unwrap_or_default());
         }
+    }
+    if missing.is_empty() && !has_files {
+        print_warning(&format!("job '{}' has left no files in the folder that its field artifacts names", job.full_name()));
+        return Ok(Reply::default());
     }
     if missing.is_empty() {
         return Ok(Reply::default().note(format!("the artifacts of {} are in {}", job.full_name(), args.directory.display())));

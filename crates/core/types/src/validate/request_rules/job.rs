@@ -54,6 +54,8 @@ fn artifacts(spec: &Specification, folder: &str) -> Option<Violation> {
     let is_plain = path.is_absolute() && path.parent().is_some() && !path.components().any(|part| part == Component::ParentDir);
     let (rule, message) = if !is_plain || folder.contains('\0') {
         (Rule::Absolute, "artifacts must be the absolute path of a folder, such as /out".to_owned())
+    } else if folder.contains(['*', '?']) {
+        (Rule::Invalid, "artifacts takes no pattern: name a folder, such as /out, and write the files there".to_owned())
     } else if path.starts_with(Artifacts::INPUT) && !spec.depends_on.is_empty() {
         (
             Rule::Ambiguous,
