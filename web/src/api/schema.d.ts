@@ -1029,6 +1029,7 @@ export interface components {
         ManifestLogs: {
             archive?: boolean;
             export?: boolean;
+            live?: boolean;
         };
         ManifestMount: {
             backup?: components["schemas"]["ManifestBackup"] | "none";
@@ -1660,6 +1661,7 @@ export interface components {
             environment?: {
                 [key: string]: string;
             };
+            live_output?: boolean;
             memory?: components["schemas"]["Memory"] | null;
             name?: string | null;
             stdin?: boolean;

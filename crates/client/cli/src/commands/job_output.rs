@@ -38,6 +38,7 @@ pub(crate) struct JobOutput {
     attached: bool,
     /// The beginning of a line for a terminal, where progress rows would overwrite it.
     incomplete: BTreeMap<LogStream, Vec<u8>>,
+    pub(crate) hides_progress: bool,
     has_lost_output: bool,
     is_stdout_closed: bool,
 }
@@ -46,6 +47,11 @@ impl JobOutput {
     /// No output.
     pub(crate) fn none() -> Self {
         Self::new(mpsc::channel(1).1, JoinSet::new(), &[], false)
+    }
+
+    /// The terminal has the output already, and progress rows would overwrite its last line.
+    pub(crate) fn shown() -> Self {
+        Self { hides_progress: true, ..Self::none() }
     }
 
     /// Follows the output of these jobs from its beginning.
@@ -81,6 +87,7 @@ impl JobOutput {
             jobs,
             attached,
             incomplete: BTreeMap::new(),
+            hides_progress: false,
             has_lost_output: false,
             is_stdout_closed: false,
         }

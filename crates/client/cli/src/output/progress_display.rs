@@ -35,7 +35,15 @@ pub(crate) struct ProgressDisplay {
 impl ProgressDisplay {
     /// Starts without rows.
     pub(crate) fn start() -> Self {
-        let bar = ProgressBar::new_spinner();
+        Self::with(ProgressBar::new_spinner())
+    }
+
+    /// Behaves as without a terminal.
+    pub(crate) fn hidden() -> Self {
+        Self::with(ProgressBar::hidden())
+    }
+
+    fn with(bar: ProgressBar) -> Self {
         if let Ok(style) = ProgressStyle::with_template("{spinner} {elapsed:>5}  {msg}") {
             bar.set_style(style);
         }

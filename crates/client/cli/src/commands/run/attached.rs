@@ -65,7 +65,7 @@ async fn stop(client: &Client, job: &WaitTarget) -> Result<(), CliError> {
 }
 
 /// Returns the exit code of the job, else the reason why it has none.
-pub(super) async fn finish(client: &Client, job: &WaitTarget, rm: bool, end: WaitEnd) -> Result<Reply, CliError> {
+pub(super) async fn finish(client: &Client, job: &WaitTarget, rm: bool, mut end: WaitEnd) -> Result<Reply, CliError> {
     if let Some(blocked) = end.deployments.first().filter(|state| state.placement_blocked) {
         // The job must not start later without its user.
         delete(client, job).await;
@@ -74,7 +74,13 @@ pub(super) async fn finish(client: &Client, job: &WaitTarget, rm: bool, end: Wai
     let ended =
         end.deployments.into_iter().find(|state| matches!(state.status, DeploymentStatus::Completed | DeploymentStatus::Failed));
     match (rm && ended.is_some(), end.has_all_output) {
-        (true, true) => delete(client, job).await,
+        (true, true) => {
+            delete(client, job).await;
+            // The usual hints name the job and its stored output, which no longer exist.
+            if let Some(CliError::WaitFailed { hint, .. }) = &mut end.failure {
+                *hint = "check what the program has changed before you run it again".to_owned().into();
+            }
+        }
         // The node can have the only copy of the missing output.
         (true, false) => print_note(&format!("the job is kept with its stored output; delete it with: ring rm {}", job.1)),
         (false, _) => {}

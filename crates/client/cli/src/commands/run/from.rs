@@ -149,20 +149,13 @@ async fn converse(client: &Client, job: &WaitTarget, session: Option<ExecSession
             Err(error) => lost = Some(error),
         }
     }
-    let end = Wait { client, until: Until::Done, timeout: None }.observe(vec![job.clone()], JobOutput::none(), None).await;
+    let end = Wait { client, until: Until::Done, timeout: None }.observe(vec![job.clone()], JobOutput::shown(), None).await;
     match (end, lost) {
         // The program has ended well, but a part of its output can be missing.
         (Ok(WaitEnd { failure: None, .. }) | Err(_), Some(lost)) => {
             print_note(&format!("the connection to job {0} has ended early; show its result with: ring status {0}", job.1));
             Err(lost)
         }
-        (end, _) => {
-            let mut end = WaitEnd { has_all_output: true, ..end? };
-            // The usual hints name the job and its stored output, which no longer exist.
-            if let Some(CliError::WaitFailed { hint, .. }) = &mut end.failure {
-                *hint = "check what the program has changed before you run it again".to_owned().into();
-            }
-            attached::finish(client, job, true, end).await
-        }
+        (end, _) => attached::finish(client, job, true, WaitEnd { has_all_output: true, ..end? }).await,
     }
 }

@@ -80,7 +80,7 @@ impl WaitState {
             stop_timer: StopTimer::default(),
             canaries: Canaries::default(),
             ended: WaitResult::default(),
-            display: ProgressDisplay::start(),
+            display: if output.hides_progress { ProgressDisplay::hidden() } else { ProgressDisplay::start() },
             stall: StallDetector::start(Instant::now()),
             output,
             unprinted: VecDeque::new(),
