@@ -13,8 +13,8 @@ use ring_benches::machine::Machine;
 use ring_benches::table::Table;
 use ring_benches::year::{self, YearOptions};
 use ring_benches::{
-    etcd::Etcd, failover, history, images, ingress, jobs, logins, memory, network, out, overload, search, services, setup, start,
-    swarm, volumes,
+    etcd::Etcd, failover, history, images, ingress, jobs, logins, memory, network, out, overload, pipelines, search, services,
+    setup, start, swarm, volumes,
 };
 use tokio::runtime::Runtime;
 
@@ -72,6 +72,8 @@ enum Figure {
     Volumes,
     /// Deployment of a changed image, compared with `docker push` and `docker pull` (needs root and docker-registry)
     Images,
+    /// Output of `ring run` and artifacts, compared with `docker run` and with tar through ssh (needs root and sshd)
+    Pipelines,
 }
 
 /// Measure clusters of `ring` processes on this machine
@@ -241,6 +243,7 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
         Figure::Canary => services::canary::measure(&service_options(arguments), arguments.slices)?,
         Figure::Volumes => volumes::measure(arguments.volume_mib, arguments.volume_files, arguments.rounds)?,
         Figure::Images => images::measure(arguments.image_mb, arguments.rounds)?.into_iter().collect(),
+        Figure::Pipelines => pipelines::measure(arguments.volume_mib, arguments.rounds)?.into_iter().collect(),
         Figure::History => history::measure(arguments.rounds)?.into_iter().collect(),
         Figure::Setup => setup::measure()?.into_iter().collect(),
         Figure::Status => vec![fleet::status::measure(runtime)?],

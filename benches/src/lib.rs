@@ -22,6 +22,7 @@ pub mod memory;
 pub mod network;
 pub mod out;
 pub mod overload;
+pub mod pipelines;
 pub mod ring;
 pub mod search;
 pub mod services;

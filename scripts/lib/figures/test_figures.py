@@ -42,7 +42,8 @@ PROGRAMS = {
     "current/etcd": "echo version 2.0",
 } | {
     f"bin/{name}": "echo version 1.0"
-    for name in ("rustc", "dockerd", "iperf3", "wireguard-go", "nginx", "haproxy", "caddy", "restic", "rsync", "docker-registry", "chromium")
+    for names in ("rustc dockerd iperf3 wireguard-go nginx haproxy caddy", "restic rsync docker-registry chromium sshd")
+    for name in names.split()
 }
 
 
