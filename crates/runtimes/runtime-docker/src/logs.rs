@@ -3,6 +3,7 @@
 mod follow;
 pub(crate) mod json_files;
 mod log_file;
+mod long_lines;
 mod position;
 mod tail;
 mod truncation;
@@ -19,7 +20,9 @@ use ring_types::{InstanceId, Timestamp};
 use tokio::time::timeout;
 
 use crate::client::REQUEST_TIMEOUT;
+use crate::config::Engine;
 use crate::containers::{Containers, absent, has_terminal};
+use long_lines::LongLines;
 
 /// The requested output lines.
 pub(crate) async fn lines(
@@ -39,11 +42,17 @@ pub(crate) async fn lines(
     let is_terminal = has_terminal(&container);
     let (request, surplus) = tail::tail_request(&containers, instance, &container, request).await?;
     let mut gap = surplus == 0 && truncation::is_truncated(&containers, instance, request.since).await;
+    // Docker would select by the times that `LongLines` corrects.
+    let selects_later = request.tail.is_none() && containers.client.engine() == Engine::Docker;
+    let of_engine = LogRequest { since: request.since.filter(|_| !selects_later), ..request };
     let lines = if request.follow {
-        follow::follow(containers, instance, request).await?
+        follow::follow(containers, instance, of_engine).await?
     } else {
-        existing_lines(containers, instance, request).await?
+        existing_lines(containers, instance, of_engine).await?
     };
+    let mut long_lines = LongLines::default();
+    let lines = lines.map_ok(move |line| long_lines.correct(line));
+    let lines = lines.try_filter(move |line| futures::future::ready(is_requested(line, request)));
     let mut skip = LineSkipper::new(surplus);
     let selected = lines.map_ok(move |mut line| {
         // A terminal adds a carriage return to each line break.
