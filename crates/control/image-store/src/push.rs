@@ -156,7 +156,8 @@ impl Blobs {
         }
         let causes: Vec<_> = failures.iter().map(|(name, error)| format!("control node '{name}': {error}")).collect();
         let text = format!("{quorum} control nodes must store the image, but only {stored} did: {}", causes.join("; "));
-        let is_full = failures.iter().any(|(_, error)| matches!(error, Error::NoSpace(_)));
+        // With fewer full ones, the return of an absent control node is enough.
+        let is_full = voters.len() - failures.iter().filter(|(_, error)| matches!(error, Error::NoSpace(_))).count() < quorum;
         Err(if is_full { Error::NoSpace(text) } else { Error::TooFewCopies(format!("{text}; see `ring cluster status`")) })
     }
 

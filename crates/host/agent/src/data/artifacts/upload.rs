@@ -13,7 +13,7 @@ use ring_types::{Artifacts, InstanceId};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Code;
+use tonic::{Code, Status};
 
 use crate::data::blobs::Blobs;
 
@@ -28,21 +28,37 @@ pub(crate) enum Stored {
 
 /// An error means that the control nodes cannot take the files now.
 pub(crate) async fn store(blobs: &Blobs, instance: InstanceId, dir: PathBuf) -> Result<Stored, RuntimeError> {
-    let unavailable =
-        |cause: &str| RuntimeError::new(RuntimeErrorKind::Unavailable, format!("cannot store the artifacts: {cause}"));
-    let channel = blobs.connect_beside_session().await.map_err(|status| unavailable(status.message()))?;
+    let (addresses, mut full, mut cause) = (blobs.addresses(), 0, "the node knows no control node".to_owned());
+    for address in addresses.iter().rev() {
+        match store_through(blobs, address, instance, dir.clone()).await {
+            Ok(stored) => return Ok(stored),
+            Err(status) => {
+                // One full disk must not fail the job, because the other control nodes can be a quorum.
+                full += usize::from(status.code() == Code::OutOfRange);
+                status.message().clone_into(&mut cause);
+            }
+        }
+        if 2 * full > addresses.len() {
+            return Ok(Stored::Never(cause));
+        }
+    }
+    Err(RuntimeError::new(RuntimeErrorKind::Unavailable, format!("cannot store the artifacts: {cause}")))
+}
+
+async fn store_through(blobs: &Blobs, address: &str, instance: InstanceId, dir: PathBuf) -> Result<Stored, Status> {
+    let channel = blobs.connect(address).await?;
     let (parts, received) = mpsc::channel(1);
     let packing = threads::start("artifacts", move || send(&dir, instance, parts));
-    let packing = packing.map_err(|error| unavailable(&error.to_string()))?;
+    let packing = packing.map_err(|error| Status::unavailable(error.to_string()))?;
     // A control node waits only briefly for each part, but the first one follows a read of all files.
     let mut parts = ReceiverStream::new(received);
     let first = parts.next().await;
     let answer = BlobServiceClient::new(channel).store_artifacts(futures::stream::iter(first).chain(parts)).await;
     let Err(status) = answer else { return Ok(Stored::OnQuorum) };
-    match (packing.await.map_err(|_| unavailable("internal error of the agent"))?, status.code()) {
+    match (packing.await.map_err(|_| Status::unavailable("internal error of the agent"))?, status.code()) {
         (Err(cause), _) => Ok(Stored::Never(cause)),
-        (_, Code::InvalidArgument | Code::OutOfRange | Code::PermissionDenied) => Ok(Stored::Never(status.message().to_owned())),
-        _ => Err(unavailable(status.message())),
+        (_, Code::InvalidArgument | Code::PermissionDenied) => Ok(Stored::Never(status.message().to_owned())),
+        _ => Err(status),
     }
 }
 

@@ -53,19 +53,14 @@ impl Blobs {
     }
 
     /// Opens a further connection to a control node.
-    pub(super) async fn connect(&self, address: &str) -> Result<Channel, Status> {
+    pub(crate) async fn connect(&self, address: &str) -> Result<Channel, Status> {
         let connected = timeout(self.timing.connect_timeout, self.connector.connect(address)).await;
         let connected = connected.map_err(|_| Status::unavailable(format!("{address}: the connection timed out")))?;
         connected.map_err(|error| Status::unavailable(format!("{address}: {error}")))
     }
 
-    pub(crate) async fn connect_beside_session(&self) -> Result<Channel, Status> {
-        let address = self.session.borrow().control_node.clone();
-        self.connect(&address.ok_or_else(|| Status::unavailable("the node has no session"))?).await
-    }
-
     /// The control node of the session is last, and gets the first request. It is reachable, and knows the assignments.
-    pub(super) fn addresses(&self) -> Vec<String> {
+    pub(crate) fn addresses(&self) -> Vec<String> {
         let session = self.session.borrow().control_node.clone();
         let mut all = Addresses::load(&self.data_dir, &self.configured).all();
         all.retain(|address| Some(address) != session.as_ref());
