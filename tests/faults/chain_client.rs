@@ -23,9 +23,17 @@ impl Chain {
         Ok(Self(nightly))
     }
 
+    pub(crate) fn suspend(cluster: &Cluster) -> Result<()> {
+        cluster.ring("schedule suspend test/load").map(drop)
+    }
+
+    pub(crate) fn resume(cluster: &Cluster) -> Result<()> {
+        cluster.ring("schedule resume test/load").map(drop)
+    }
+
     /// Each time that has begun must have run each task once.
     pub(crate) fn check(&self, cluster: &Cluster) -> Result<()> {
-        cluster.ring("schedule suspend test/load")?;
+        Self::suspend(cluster)?;
         wait::eventually(END_TIMEOUT, "the end of all runs", || {
             let runs = cluster.cli().json(["schedule", "runs", "test/load", "-o", "json"])?;
             let statuses = runs.as_array().into_iter().flatten().map(|run| run["status"].as_str());

@@ -6,6 +6,7 @@ use ring_testkit::old_copy::{OldCopy, problem, recover};
 use ring_testkit::wait;
 use ring_testkit::work::IN_TIME;
 
+use crate::faults::chain_client::Chain;
 use crate::faults::inject::FaultInjector;
 use crate::faults::load::Workload;
 
@@ -32,6 +33,7 @@ impl FaultInjector<'_> {
         let (restored, others) = order.split_at(self.rng.random_range(2..=3));
         // The judge of the clients accepts no lost write, and no job whose result is lost.
         let _quiet = load.pause_clients();
+        Chain::suspend(cluster)?;
         self.wait_for_jobs()?;
         cluster.wait_same_state()?;
         let copies = restored.iter().map(|node| OldCopy::take(node, "store")).collect::<Result<Vec<_>>>()?;
@@ -54,14 +56,15 @@ impl FaultInjector<'_> {
         }
         let saved = order.map(|node| node.data_dir().join("store/set-aside"));
         saved.iter().filter(|folder| folder.exists()).try_for_each(std::fs::remove_dir_all)?;
-        Ok(true)
+        Chain::resume(cluster).map(|()| true)
     }
 
     fn wait_for_jobs(&self) -> Result<()> {
         wait::eventually(IN_TIME, "the end of all jobs", || {
             let all = self.cluster.get_any("/deployments?kind=job")?;
             let is_open = |one: &&serde_json::Value| {
-                one["kind"] == "job" && !matches!(one["status"].as_str(), Some("completed" | "failed"))
+                let is_template = !one["schedule"].is_null() || !one["chain"].is_null();
+                one["kind"] == "job" && !is_template && !matches!(one["status"].as_str(), Some("completed" | "failed"))
             };
             let open = all.as_array().into_iter().flatten().find(is_open);
             ensure!(open.is_none(), "{open:?}");
