@@ -145,7 +145,7 @@ async fn open(
     upgrade: std::result::Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response> {
     let upgrade = match upgrade {
-        Ok(upgrade) => upgrade.protocols([PROTOCOL]).max_message_size(LONGEST).max_frame_size(LONGEST),
+        Ok(upgrade) => with_protocol(upgrade),
         Err(rejection) => return Ok(not_a_websocket(&rejection)),
     };
     let authorization = StreamAuthorization::new(app, caller, Verb::Write)?.with_deployment(deployment.id);
@@ -240,6 +240,10 @@ pub(super) fn refused(node: &str, error: AgentRequestError) -> ApiError {
         AgentRequestError::Interrupted(reason) => at_node(ErrorCode::ExecInterrupted, &reason),
         AgentRequestError::TimedOut => at_node(ErrorCode::ExecInterrupted, "it did not confirm the start of the command in time"),
     }
+}
+
+pub(super) fn with_protocol(upgrade: WebSocketUpgrade) -> WebSocketUpgrade {
+    upgrade.protocols([PROTOCOL]).max_message_size(LONGEST).max_frame_size(LONGEST)
 }
 
 pub(super) fn not_a_websocket(rejection: &WebSocketUpgradeRejection) -> Response {

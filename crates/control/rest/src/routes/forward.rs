@@ -7,7 +7,7 @@ use axum::extract::ws::WebSocketUpgrade;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::response::Response;
 use ring_api::errors::ErrorCode;
-use ring_api::exec::{LONGEST, PROTOCOL, Started, WINDOW};
+use ring_api::exec::{Started, WINDOW};
 use ring_api::query::ForwardQuery;
 use ring_proto::agent::v1::ExecStart;
 use ring_state::{AuditObject, Deployment, Instance, State};
@@ -53,7 +53,7 @@ async fn forward_port(
     check_entry(&app, &caller, state, &version.spec)?;
     let node = exec::serving_node(state, &instance)?;
     let upgrade = match upgrade {
-        Ok(upgrade) => upgrade.protocols([PROTOCOL]).max_message_size(LONGEST).max_frame_size(LONGEST),
+        Ok(upgrade) => exec::with_protocol(upgrade),
         Err(rejection) => return Ok(exec::not_a_websocket(&rejection)),
     };
     let permit = app.caller_limiter().forwards().acquire(caller.token.id)?;

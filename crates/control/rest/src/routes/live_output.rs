@@ -7,7 +7,7 @@ use axum::extract::ws::WebSocketUpgrade;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::response::Response;
 use ring_api::errors::ErrorCode;
-use ring_api::exec::{Control, LONGEST, PROTOCOL, Started, WINDOW};
+use ring_api::exec::{Control, Started, WINDOW};
 use ring_api::query::OutputQuery;
 use ring_proto::agent::v1::ExecStart;
 use ring_types::DeploymentId;
@@ -57,7 +57,7 @@ async fn read_live_output(
     let found = found.ok_or_else(|| ApiError::not_found(ErrorCode::InstanceNotFound, instance))?;
     let node = exec::serving_node(state, found)?;
     let upgrade = match upgrade {
-        Ok(upgrade) => upgrade.protocols([PROTOCOL]).max_message_size(LONGEST).max_frame_size(LONGEST),
+        Ok(upgrade) => exec::with_protocol(upgrade),
         Err(rejection) => return Ok(exec::not_a_websocket(&rejection)),
     };
     let authorization = StreamAuthorization::new(&app, &caller, Verb::Write)?.with_deployment(id);

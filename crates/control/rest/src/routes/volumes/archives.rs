@@ -7,7 +7,7 @@ use axum::extract::ws::WebSocketUpgrade;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::response::Response;
 use ring_api::errors::ErrorCode;
-use ring_api::exec::{Control, LONGEST, PROTOCOL, Started};
+use ring_api::exec::{Control, Started};
 use ring_api::problem::Problem;
 use ring_api::{model, query};
 use ring_proto::agent::v1::volume_stream::{Export, Work};
@@ -24,7 +24,7 @@ use crate::auth::{Caller, Resource, Verb};
 use crate::body::Id;
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
-use crate::routes::exec::{ExecRelay, not_a_websocket, refused};
+use crate::routes::exec::{ExecRelay, not_a_websocket, refused, with_protocol};
 use crate::routes::resource::find_visible;
 use crate::routes::stream_auth::StreamAuthorization;
 use crate::state_view::Query;
@@ -68,7 +68,7 @@ async fn export_volume(
     app.record_audit(audit::allowed_record(&request.1, Some(&volume.namespace), Some(object))).await?;
     let start = stream_request(volume_data(volume), Work::Export(Export {}));
     let (relay, started) = open(&app, &state, authorization, node, start, &format!("export {}", subject(volume))).await?;
-    Ok(limited(upgrade).on_upgrade(move |socket| relay.run(socket, started)))
+    Ok(with_protocol(upgrade).on_upgrade(move |socket| relay.run(socket, started)))
 }
 
 /// Fills a new volume from a tar archive over a WebSocket of the exec protocol. The caller also needs `deployments:write`.
@@ -107,7 +107,7 @@ async fn import_volume(
         finish_import(&app, id, &AtomicU64::new(0), None).await;
     }
     let (relay, started) = opened?;
-    Ok(limited(upgrade).on_upgrade(move |socket| async move {
+    Ok(with_protocol(upgrade).on_upgrade(move |socket| async move {
         let bytes = &AtomicU64::new(0);
         let (reports, finish) = (report_import(&app, id, bytes), |last| finish_import(&app, id, bytes, last));
         Box::pin(relay.run_with(socket, started, bytes, reports, finish)).await;
@@ -118,10 +118,6 @@ async fn import_volume(
 fn authorize(app: &App, caller: &Caller) -> Result<StreamAuthorization> {
     caller.require(Verb::Write, Resource::Deployments)?;
     StreamAuthorization::new(app, caller, Verb::Write)
-}
-
-fn limited(upgrade: WebSocketUpgrade) -> WebSocketUpgrade {
-    upgrade.protocols([PROTOCOL]).max_message_size(LONGEST).max_frame_size(LONGEST)
 }
 
 async fn open(
